@@ -109,7 +109,7 @@ client-transport-security:
   # Accept only certificates with one of these common names, or valid for one of these host names. Set only one list.
   allowed-cn: []
   allowed-hostname: []
-  # Certificate revocation list (PEM or DER). Only serial numbers are checked.
+  # Certificate revocation list (PEM or DER). Adding a certificate also closes its open connections.
   crl-file: ""
   # Use a self-signed certificate, stored in <data-dir>/fixtures/client. This encrypts traffic but doesn't authenticate the
   # server.

@@ -2,7 +2,7 @@
 
 use crate::reload::reloading_config::{Material, ReloadingConfig, Sources};
 use crate::verify::ServerVerifier;
-use crate::{Error, Options, Protocol};
+use crate::{Error, Options, Protocol, Revocations};
 use rustls::ClientConfig;
 use rustls::client::Resumption;
 use rustls::sign::SingleCertAndKey;
@@ -43,6 +43,12 @@ impl Client {
     /// loaded.
     pub fn config(&self) -> Result<Arc<ClientConfig>, Error> {
         Ok(self.loaded()?.current())
+    }
+
+    /// Returns the means to end connections whose server certificate is revoked after the handshake.
+    #[doc(hidden)]
+    pub fn revocations(&self) -> Result<Revocations, Error> {
+        Ok(self.loaded()?.revocations.clone())
     }
 
     /// Returns an error if the configured CA file has no certificate, so that every server would be rejected.

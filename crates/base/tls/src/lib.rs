@@ -1,8 +1,8 @@
 //! TLS configuration from etcd's flags: certificates, trusted CAs, protocol versions and cipher suites.
 //!
 //! Builds rustls configurations from files and reloads them when the files change. Reports handshake errors with the
-//! messages of Go, which operators' alerts and etcd's own tests search for. Knows neither sockets, nor tokio, nor the
-//! protocols above TLS.
+//! messages of Go, which operators' alerts and etcd's own tests search for. Knows neither sockets nor the protocols
+//! above TLS.
 //!
 //! [`Server`] and [`Client`] return a configuration for each new connection, made from [`Options`]. The crate `x509`
 //! decides which certificates and keys are accepted.
@@ -17,6 +17,7 @@ mod options;
 mod protocol;
 mod provider;
 mod reload;
+mod revocation;
 mod self_signed;
 mod server;
 mod verify;
@@ -29,6 +30,8 @@ pub use go_errors::{explain_rejection, to_go_error};
 pub use options::{AllowedNames, KeyPairPaths, Options};
 pub use protocol::Protocol;
 pub use provider::library;
+#[doc(hidden)]
+pub use revocation::{RevocableStream, Revocations};
 pub use self_signed::self_signed;
 pub use server::Server;
 pub use verify::crl::check_crl;

@@ -2,7 +2,7 @@
 
 use crate::reload::reloading_config::{Material, ReloadingConfig, Sources};
 use crate::verify::ClientVerifier;
-use crate::{Error, Options, Protocol};
+use crate::{Error, Options, Protocol, Revocations};
 use rustls::ServerConfig;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
@@ -39,6 +39,12 @@ impl Server {
     /// loaded, e.g. because only one file of a pair has been replaced yet.
     pub fn config(&self) -> Arc<ServerConfig> {
         self.config.current()
+    }
+
+    /// Returns the means to end connections whose client certificate is revoked after the handshake.
+    #[doc(hidden)]
+    pub fn revocations(&self) -> Revocations {
+        self.config.revocations.clone()
     }
 }
 

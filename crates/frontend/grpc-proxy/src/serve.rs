@@ -122,10 +122,16 @@ struct Handshakes(Arc<tls::Server>);
 
 impl Secure for Handshakes {
     fn handshake(&self, socket: Socket) -> Pin<Box<dyn Future<Output = io::Result<TlsConnection>> + Send>> {
+        let from = match &socket {
+            Socket::Tcp(stream) => stream.peer_addr().ok(),
+            Socket::Unix(_) | Socket::Secured(_) => None,
+        };
         let handshake = TlsAcceptor::from(self.0.config()).accept(socket);
-        Box::pin(async {
+        let revocations = self.0.revocations();
+        Box::pin(async move {
+            let stream = handshake.await.map_err(tls::to_go_error)?;
             Ok(TlsConnection {
-                stream: Box::new(handshake.await.map_err(tls::to_go_error)?),
+                stream: Box::new(revocations.guard(stream, |stream| stream.get_ref().1, from)),
                 common_name: None,
             })
         })

@@ -12,7 +12,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tls::{Certificate, Resolver};
+use tls::{Certificate, Resolver, RevocableStream, Revocations};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -32,9 +32,19 @@ pub struct ClientTlsAcceptor(pub tls::Server);
 impl Secure for ClientTlsAcceptor {
     fn handshake(&self, socket: Socket) -> Pin<Box<dyn Future<Output = io::Result<TlsConnection>> + Send>> {
         let acceptor = TlsAcceptor::from(self.0.config());
+        let revocations = self.0.revocations();
+        let from = match &socket {
+            Socket::Tcp(stream) => stream.peer_addr().ok(),
+            Socket::Unix(_) | Socket::Secured(_) => None,
+        };
         Box::pin(async move {
-            let stream = accept(acceptor, socket).await?;
-            let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+            let stream = accept(acceptor, socket, &revocations, from).await?;
+            let certificate = stream
+                .get_ref()
+                .get_ref()
+                .1
+                .peer_certificates()
+                .and_then(<[_]>::first);
             let common_name = certificate
                 .and_then(Certificate::parse)
                 .and_then(|certificate| certificate.common_name);
@@ -52,9 +62,11 @@ impl Secure for ClientTlsAcceptor {
 async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
     acceptor: TlsAcceptor,
     socket: S,
-) -> io::Result<TlsStream<S>> {
+    revocations: &Revocations,
+    from: Option<SocketAddr>,
+) -> io::Result<RevocableStream<TlsStream<S>>> {
     match acceptor.accept(socket).into_fallible().await {
-        Ok(stream) => Ok(stream),
+        Ok(stream) => Ok(revocations.guard(stream, |stream| stream.get_ref().1, from)),
         Err((error, mut socket)) => {
             let flush_alert = async {
                 let mut discarded = [0; 1024];
@@ -116,8 +128,13 @@ async fn tcp_peer(
         return Ok(Box::new(PrefaceTimeout::new(stream, PREFACE_TIMEOUT)));
     };
     let acceptor = TlsAcceptor::from(tls_acceptor.tls.config());
-    let stream = accept(acceptor, stream).await?;
-    let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    let stream = accept(acceptor, stream, &tls_acceptor.tls.revocations(), Some(from)).await?;
+    let certificate = stream
+        .get_ref()
+        .get_ref()
+        .1
+        .peer_certificates()
+        .and_then(<[_]>::first);
     if let Some(certificate) = certificate.and_then(Certificate::parse)
         && !tls_acceptor.skip_san_verification
     {
@@ -131,7 +148,7 @@ async fn unix_peer(stream: UnixStream, tls_acceptor: Option<Arc<PeerTlsAcceptor>
         return Ok(Box::new(PrefaceTimeout::new(stream, PREFACE_TIMEOUT)));
     };
     let acceptor = TlsAcceptor::from(tls_acceptor.tls.config());
-    let stream = accept(acceptor, stream).await?;
+    let stream = accept(acceptor, stream, &tls_acceptor.tls.revocations(), None).await?;
     Ok(Box::new(PrefaceTimeout::new(stream, PREFACE_TIMEOUT)))
 }
 
@@ -171,12 +188,10 @@ pub struct PeerConnector {
 impl Connector for PeerConnector {
     fn connect(&self, url: Url) -> BoxFuture<'static, io::Result<BoxIo>> {
         let local = self.local;
-        let config = url.scheme().ends_with('s').then(|| self.tls.config());
+        let load = || Ok::<_, tls::Error>((TlsConnector::from(self.tls.config()?), self.tls.revocations()?));
+        let connector = url.scheme().ends_with('s').then(load);
         Box::pin(async move {
-            let connector = config
-                .transpose()
-                .map_err(io::Error::other)?
-                .map(TlsConnector::from);
+            let connector = connector.transpose().map_err(io::Error::other)?;
             match (url.scheme(), connector) {
                 ("http", _) => Ok(Box::new(peer::connect_tcp(&url, local).await?) as BoxIo),
                 ("unix", _) => Ok(Box::new(UnixStream::connect(peer::unix_path(&url)).await?) as BoxIo),
@@ -185,13 +200,14 @@ impl Connector for PeerConnector {
                     let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
                     let name = ServerName::try_from(host).map_err(io::Error::other)?;
                     let stream = peer::connect_tcp(&url, local).await?;
-                    connect_tls(connector, name, stream).await
+                    let to = stream.peer_addr().ok();
+                    connect_tls(connector, name, stream, to).await
                 }
                 ("unixs", Some(connector)) => {
                     let host = url.host_str().unwrap_or_default().to_owned();
                     let name = ServerName::try_from(host).map_err(io::Error::other)?;
                     let stream = UnixStream::connect(peer::unix_path(&url)).await?;
-                    connect_tls(connector, name, stream).await
+                    connect_tls(connector, name, stream, None).await
                 }
                 (scheme, _) => Err(io::Error::other(format!("unsupported URL scheme {scheme}"))),
             }
@@ -199,11 +215,17 @@ impl Connector for PeerConnector {
     }
 }
 
-async fn connect_tls<S>(connector: TlsConnector, name: ServerName<'static>, stream: S) -> io::Result<BoxIo>
+async fn connect_tls<S>(
+    (connector, revocations): (TlsConnector, Revocations),
+    name: ServerName<'static>,
+    stream: S,
+    to: Option<SocketAddr>,
+) -> io::Result<BoxIo>
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let stream = connector.connect(name, stream).await.map_err(tls::to_go_error)?;
+    let stream = revocations.guard(stream, |stream| stream.get_ref().1, to);
     Ok(Box::new(TlsErrorAdapter(stream)))
 }
 

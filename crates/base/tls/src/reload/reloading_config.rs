@@ -4,7 +4,7 @@ use super::file_reloader::FileReloader;
 use crate::expiry::{self, CertificateInUse, CertificateSource};
 use crate::verify::VerifyPolicy;
 use crate::verify::crl::Crl;
-use crate::{Error, KeyPairPaths, Options, files};
+use crate::{Error, KeyPairPaths, Options, Revocations, files};
 use rustls::sign::CertifiedKey;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -34,6 +34,7 @@ type Build<C> = Box<dyn Fn(Material) -> Result<C, Error> + Send + Sync>;
 pub(crate) struct ReloadingConfig<C> {
     loader: Loader<C>,
     loaded: FileReloader<Loaded<C>>,
+    pub revocations: Revocations,
 }
 
 struct Loader<C> {
@@ -71,7 +72,13 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
             build,
         };
         let loaded = FileReloader::new(watched, || loader.load())?;
-        let config = Arc::new(ReloadingConfig { loader, loaded });
+        let enforced = loader.policy.crl.clone().filter(|_| loader.sources.verifies);
+        let revocations = enforced.map(Revocations::watch).transpose()?.unwrap_or_default();
+        let config = Arc::new(ReloadingConfig {
+            loader,
+            loaded,
+            revocations,
+        });
         expiry::register(&config);
         Ok(config)
     }

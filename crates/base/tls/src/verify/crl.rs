@@ -4,14 +4,25 @@ use super::VerificationFailure;
 use crate::reload::file_reloader::FileReloader;
 use crate::{Error, files};
 use rustls::CertificateError;
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use x509::{Certificate, RevocationList, pem};
 
-/// The revocation lists of a file, which is reloaded if it has changed before a handshake.
+/// The revocation lists of a file, which is reloaded when it has changed.
 #[derive(Debug)]
 pub(crate) struct Crl {
-    path: PathBuf,
-    lists: FileReloader<Vec<RevocationList>>,
+    pub path: PathBuf,
+    lists: FileReloader<Lists>,
+}
+
+/// The content of a file.
+#[derive(Debug, Default)]
+pub(crate) struct Lists {
+    lists: Vec<RevocationList>,
+    /// Hashes of all serial numbers, to notice when some disappear.
+    entries: BTreeSet<u64>,
 }
 
 impl Crl {
@@ -24,12 +35,33 @@ impl Crl {
                 error = error.to_string(),
                 "cannot read the certificate revocation list; rejecting all certificates until it can be read"
             );
-            FileReloader::unloaded(files, Vec::new())
+            FileReloader::unloaded(files, Lists::default())
         });
         Crl {
             path: path.to_owned(),
             lists,
         }
+    }
+
+    /// Returns the lists that the file has now.
+    pub fn current(&self) -> Result<Arc<Lists>, Error> {
+        self.lists.current(|previous| {
+            let next = read_lists(&self.path)?;
+            let removed = previous.entries.difference(&next.entries).count();
+            if removed > 0 {
+                tracing::warn!(
+                    path = %self.path.display(),
+                    removed,
+                    "certificates were removed from the revocation list; they are accepted again unless they have expired"
+                );
+            }
+            Ok(next)
+        })
+    }
+
+    /// Returns the lists that were read last.
+    pub fn last(&self) -> Arc<Lists> {
+        self.lists.last()
     }
 
     /// Rejects revoked certificates. Rejects all certificates while the list cannot be read, because any of them might
@@ -38,18 +70,13 @@ impl Crl {
         &self,
         presented: impl IntoIterator<Item = &'a Certificate>,
     ) -> Result<(), rustls::Error> {
-        let lists = self.lists.current(|_| read_lists(&self.path)).map_err(|error| {
+        let lists = self.current().map_err(|error| {
             VerificationFailure(format!("cannot read the certificate revocation list: {error}"))
         })?;
         for certificate in presented {
-            if is_revoked(&lists, certificate) {
-                let serial: String = certificate
-                    .serial()
-                    .iter()
-                    .map(|byte| format!("{byte:02x}"))
-                    .collect();
+            if lists.revokes(certificate, false) {
                 tracing::warn!(
-                    serial,
+                    serial = serial(certificate),
                     "common-name" = certificate.common_name().unwrap_or_default(),
                     "rejected revoked certificate"
                 );
@@ -60,12 +87,39 @@ impl Crl {
     }
 }
 
-/// Serial numbers are unique only for one CA. But etcd ignores the issuer, so a list that another CA has signed may be meant
-/// for a certificate whose own CA has none, or whose number is too long to match by chance.
-fn is_revoked(lists: &[RevocationList], certificate: &Certificate) -> bool {
-    let is_own = |list: &RevocationList| list.has_issuer_of(certificate);
-    let mut matching = lists.iter().filter(|list| list.has_serial_of(certificate));
-    matching.any(|list| is_own(list) || certificate.serial().len() >= 8 || !lists.iter().any(is_own))
+impl Lists {
+    /// Returns whether one of the lists is from the CA of a certificate.
+    pub fn has_issuer_of(&self, certificate: &Certificate) -> bool {
+        self.lists.iter().any(|list| list.has_issuer_of(certificate))
+    }
+
+    /// Serial numbers are unique only for one CA. But etcd ignores the issuer, so a list that another CA has signed may be
+    /// meant for a certificate whose own CA has none, or whose number is too long to match by chance.
+    ///
+    /// `had_own_list` says that the certificate's CA has a list, even if it is not among these.
+    pub fn revokes(&self, certificate: &Certificate, had_own_list: bool) -> bool {
+        let mut matching = self.lists.iter().filter(|list| list.has_serial_of(certificate));
+        matching.any(|list| {
+            list.has_issuer_of(certificate)
+                || certificate.serial().len() >= 8
+                || !(had_own_list || self.has_issuer_of(certificate))
+        })
+    }
+
+    fn add(&mut self, der: &[u8]) -> Result<(), x509::Error> {
+        self.lists.extend(RevocationList::parse_all(der)?);
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        let serials = x509::revoked_serials(der)?;
+        self.entries
+            .extend(serials.iter().map(|serial| hasher.hash_one(serial)));
+        Ok(())
+    }
+}
+
+/// Formats the serial number of a certificate for the log.
+pub(crate) fn serial(certificate: &Certificate) -> String {
+    let bytes = certificate.serial().iter();
+    bytes.map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Returns the error that would make a revocation file reject all certificates.
@@ -74,15 +128,17 @@ pub fn check_crl(path: &Path) -> Result<(), Error> {
 }
 
 /// Returns all lists in a file. A damaged list is an error, because it may revoke any certificate.
-fn read_lists(path: &Path) -> Result<Vec<RevocationList>, Error> {
+fn read_lists(path: &Path) -> Result<Lists, Error> {
     let unusable = |reason: String| files::unusable(path, "certificate revocation list", reason);
     let bytes = files::read(path)?;
     let pem::File { blocks, damaged } = pem::parse(&bytes);
     if let Some(line) = damaged.first() {
         return Err(unusable(format!("the PEM block in line {line} is damaged")));
     }
+    let mut lists = Lists::default();
     if blocks.is_empty() {
-        return RevocationList::parse_all(&bytes).map_err(|error| unusable(error.to_string()));
+        lists.add(&bytes).map_err(|error| unusable(error.to_string()))?;
+        return Ok(lists);
     }
     let end = b"-----END ";
     if bytes.windows(end.len()).filter(|part| part == end).count() > blocks.len() {
@@ -93,16 +149,14 @@ fn read_lists(path: &Path) -> Result<Vec<RevocationList>, Error> {
             "the file mixes PEM and DER; convert all lists to PEM".to_owned(),
         ));
     }
-    let mut lists = Vec::new();
     for pem::Block { label, der, line, .. } in blocks {
-        match RevocationList::parse_all(&der) {
-            Ok(joined) => lists.extend(joined),
+        match lists.add(&der) {
             Err(error) if label.contains("CRL") => return Err(unusable(format!("line {line}: {error}"))),
             // Some files also have the certificates of the CAs.
-            Err(_) => {}
+            Ok(()) | Err(_) => {}
         }
     }
-    match lists.is_empty() {
+    match lists.lists.is_empty() {
         true => Err(unusable("the file has no PEM block X509 CRL".to_owned())),
         false => Ok(lists),
     }

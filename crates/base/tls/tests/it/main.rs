@@ -5,4 +5,5 @@ mod pki;
 #[cfg(feature = "aws-lc-rs")]
 mod post_quantum;
 mod reload;
+mod revocation;
 mod self_signed;

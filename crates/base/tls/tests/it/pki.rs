@@ -118,6 +118,21 @@ impl TestCa {
         TestCa { dir, issuer }
     }
 
+    /// Returns a CA that this one has signed.
+    pub fn intermediate(&self, serial: u64) -> TestCa {
+        let leaf = Leaf {
+            authority: true,
+            hosts: Vec::new(),
+            serial,
+            ..Leaf::new("intermediate")
+        };
+        let (dir, key) = (TempDir::new().unwrap(), KeyPair::generate().unwrap());
+        let certificate = leaf.params().signed_by(&key, &self.issuer).unwrap();
+        std::fs::write(dir.path().join("ca.pem"), certificate.pem()).unwrap();
+        let issuer = Issuer::new(leaf.params(), key);
+        TestCa { dir, issuer }
+    }
+
     pub fn file(&self) -> PathBuf {
         self.dir.path().join("ca.pem")
     }

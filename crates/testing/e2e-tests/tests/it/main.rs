@@ -74,6 +74,7 @@ mod replacement;
 mod replicas;
 mod restore;
 mod revert;
+mod revocation;
 mod saturation;
 mod service;
 mod sites;
