@@ -7,10 +7,11 @@ use crate::Result;
 use ctl::Failure;
 use rcgen::ExtendedKeyUsagePurpose::{self, ClientAuth, ServerAuth};
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    PublicKeyData,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName, DnType, IsCa,
+    Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PublicKeyData, RevokedCertParams,
 };
 use seeded_bugs::seeded_bug;
+use std::collections::BTreeSet;
 use time::OffsetDateTime;
 use x509::{Certificate, Date, Purpose, TrustedRoots};
 
@@ -24,6 +25,8 @@ const DAY_SECS: i64 = 86_400;
 const CA_DAYS: i64 = 20 * 365;
 /// Certificates become valid this long before they are issued, because new machines often have the wrong time zone.
 const LEEWAY_SECS: i64 = DAY_SECS;
+/// The last second of the year 9999. Members enforce an expired revocation list, but other programs reject everyone.
+const NEVER_SECS: i64 = 253_402_300_799;
 /// For SSH tunnels, and for members that share a machine in a test.
 const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
@@ -48,11 +51,18 @@ pub(super) struct Validity {
     pub days: u16,
 }
 
+/// A certificate and its block in a file.
+#[derive(Clone)]
+pub(super) struct PemCertificate {
+    pub certificate: Certificate,
+    pub pem: String,
+}
+
 pub(super) struct Authority {
     name: &'static str,
     /// Can have further certificates while the CA is being rotated. The first one signs.
     pem: String,
-    certificate: Certificate,
+    pub certificate: Certificate,
     issuer: Issuer<'static, KeyPair>,
 }
 
@@ -77,6 +87,13 @@ impl Authorities {
     /// Returns an `initial-cluster-token` that no other cluster has.
     pub(super) fn token(&self) -> String {
         format!("quorate-{}", label(self.peers.issuer.key()))
+    }
+
+    /// Returns whether one of the CAs has signed a certificate.
+    pub(super) fn has_issued(&self, certificate: &Certificate) -> bool {
+        let files = [&self.clients.pem, &self.peers.pem];
+        let mut all = files.into_iter().flat_map(|pem| parse_all(pem)).flatten();
+        all.any(|ca| is_signed_by(certificate, &ca.certificate))
     }
 
     /// Returns when a certificate that is issued now stops working.
@@ -145,6 +162,27 @@ impl Authority {
         (validity.now_secs + i64::from(validity.days) * DAY_SECS).min(self.certificate.not_after().0)
     }
 
+    pub(super) fn revocation_list(&self, serials: &BTreeSet<Vec<u8>>, now_secs: i64) -> Result<String> {
+        let date = time(now_secs - LEEWAY_SECS);
+        let entry = |serial: &Vec<u8>| RevokedCertParams {
+            serial_number: serial.clone().into(),
+            revocation_time: date,
+            reason_code: None,
+            invalidity_date: None,
+        };
+        let params = CertificateRevocationListParams {
+            this_update: date,
+            next_update: time(NEVER_SECS),
+            // A list only grows.
+            crl_number: (serials.len() as u64 + 1).into(),
+            issuing_distribution_point: None,
+            revoked_certs: serials.iter().map(entry).collect(),
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        let list = params.signed_by(&self.issuer).map_err(Failure::error)?;
+        list.pem().map_err(Failure::error)
+    }
+
     fn issue(
         &self,
         file: &str,
@@ -190,6 +228,44 @@ pub(super) fn parse(pem: &str) -> Result<Certificate, String> {
     Certificate::from_der(&first.der).map_err(|error| format!("is damaged: {error}"))
 }
 
+/// Returns all certificates of a file, or the end of a sentence about that file.
+pub(super) fn parse_all(text: &str) -> Result<Vec<PemCertificate>, String> {
+    let file = x509::pem::parse(text.as_bytes());
+    if let Some(line) = file.damaged.first() {
+        return Err(format!("is damaged in line {line}"));
+    }
+    let lines = Vec::from_iter(text.split('\n'));
+    let read = |block: &x509::pem::Block| {
+        let certificate = Certificate::from_der_tolerantly(&block.der)
+            .map_err(|error| format!("is damaged in line {}: {error}", block.line))?;
+        let inner = lines[block.line..]
+            .iter()
+            .take_while(|line| !line.contains("-----END "));
+        let inner = String::from_iter(inner.map(|line| format!("{}\n", line.trim_end())));
+        let pem = format!("-----BEGIN CERTIFICATE-----\n{inner}-----END CERTIFICATE-----\n");
+        Ok(PemCertificate { certificate, pem })
+    };
+    let blocks = file.blocks.iter().filter(|block| block.label == "CERTIFICATE");
+    blocks.map(read).collect()
+}
+
+/// Returns whether a CA has signed a certificate, even if one of them has expired since.
+pub(super) fn is_signed_by(certificate: &Certificate, ca: &Certificate) -> bool {
+    let date = certificate.not_before().max(ca.not_before());
+    let roots = TrustedRoots::new(vec![ca.clone()]);
+    roots.verify(certificate, &[], Purpose::Client, date).is_ok()
+}
+
+/// Returns the name of the member or the client. The inverse of [`subject`].
+pub(super) fn holder(certificate: &Certificate) -> Option<String> {
+    let name = certificate.common_name().map(str::to_owned);
+    name.or_else(|| Some(certificate.subject().strip_prefix("OU=")?.to_owned()))
+}
+
+pub(super) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 /// Returns the hosts for which a certificate is valid.
 pub(super) fn hosts(certificate: &Certificate) -> Vec<String> {
     let addresses = certificate.ip_addresses().iter().map(ToString::to_string);
@@ -224,8 +300,7 @@ fn pair(name: &str, certificate: String, key: &KeyPair) -> Files {
 
 /// Returns random digits that belong to a key, and are no secret.
 fn label(key: &KeyPair) -> String {
-    let end = key.der_bytes().iter().rev().take(6);
-    end.map(|byte| format!("{byte:02x}")).collect()
+    hex(&Vec::from_iter(key.der_bytes().iter().rev().take(6).copied()))
 }
 
 fn time(unix_secs: i64) -> OffsetDateTime {

@@ -26,7 +26,7 @@ pub(crate) enum Command {
     Member(Member),
     /// Issue a certificate for an application or a person
     Client(Client),
-    /// Issue new certificates before the old ones expire
+    /// Issue new certificates before the old ones expire, or after one has leaked
     Renew(Renew),
 }
 
@@ -75,6 +75,9 @@ pub(crate) struct Client {
 #[derive(Args, Debug)]
 pub(crate) struct Renew {
     pub args: Vec<String>,
+    /// Also revoke all earlier certificates of the named members and clients
+    #[arg(long)]
+    pub revoke: bool,
     #[command(flatten)]
     pub lifetime: Lifetime,
 }
@@ -129,6 +132,12 @@ pub(crate) const PAGES: &[Page] = &[
             "[NAME]...",
             "Members and clients whose certificates to renew [default: all]",
         )],
-        examples: &[("Renew all certificates", "quorateutl setup renew")],
+        examples: &[
+            ("Renew all certificates", "quorateutl setup renew"),
+            (
+                "Replace a certificate that has leaked. This prints the next steps",
+                "quorateutl setup renew shop --revoke",
+            ),
+        ],
     },
 ];

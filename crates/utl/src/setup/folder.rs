@@ -1,6 +1,6 @@
 //! The directory of a setup. Only its owner can enter it, and a new folder appears complete or not at all.
 
-use super::authority::{self, Authorities, Authority, Files};
+use super::authority::{self, Authorities, Authority, Files, PEER, PemCertificate, SERVER};
 use super::texts::{self, CONFIG, PEER_URL, Peers};
 use crate::Result;
 use crate::member::at;
@@ -16,6 +16,7 @@ use support::fs::{sync_dir, sync_parent};
 pub(super) const AUTHORITIES: &str = "ca";
 pub(super) const MEMBERS: &str = "members";
 pub(super) const CLIENTS: &str = "clients";
+pub(super) const RECORDS: &str = "records";
 /// Hidden, so that what a killed command has left is never taken for a member or installed.
 const UNFINISHED: &str = ".unfinished-";
 const PRIVATE_DIR: u32 = 0o700;
@@ -24,6 +25,19 @@ const PRIVATE_DIR: u32 = 0o700;
 pub(super) struct Folder {
     dir: PathBuf,
     _lock: File,
+}
+
+/// The place of a certificate and its key.
+pub(super) struct Pair {
+    pub folder: PathBuf,
+    /// The name of both files, without the extension.
+    pub stem: String,
+}
+
+impl Pair {
+    pub(super) fn certificate(&self) -> PathBuf {
+        self.folder.join(format!("{}.pem", self.stem))
+    }
 }
 
 /// Creates the directory `path`, with these folders and their files.
@@ -64,6 +78,9 @@ pub(super) fn create(path: &Path, folders: &[(PathBuf, Files)]) -> Result {
 fn write_files(folder: &Path, files: &Files) -> io::Result<()> {
     let mut written = Vec::new();
     for (name, text) in files {
+        if fs::read(folder.join(name)).is_ok_and(|old| old == text.as_bytes()) {
+            continue;
+        }
         // Created with mode 600.
         let mut file = tempfile::Builder::new().prefix(UNFINISHED).tempfile_in(folder)?;
         file.write_all(text.as_bytes())?;
@@ -130,6 +147,44 @@ impl Folder {
 
     pub(super) fn read(&self, group: &str, name: &str, file: &str) -> Result<String> {
         read(&self.path(group, name).join(file))
+    }
+
+    /// Returns `None` only if the file does not exist.
+    pub(super) fn read_optional(&self, path: &Path) -> Result<Option<Vec<u8>>> {
+        match fs::read(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).map_err(at(path)),
+        }
+    }
+
+    /// Returns the certificates of a file, and none if it does not exist.
+    pub(super) fn certificates(&self, path: &Path) -> Result<Vec<PemCertificate>> {
+        let bytes = self.read_optional(path)?.unwrap_or_default();
+        authority::parse_all(&String::from_utf8_lossy(&bytes))
+            .map_err(|reason| Failure::error(format!("{} {reason}", path.display())))
+    }
+
+    /// Returns the files of a folder at the top, which need not exist.
+    pub(super) fn files(&self, name: &str) -> Result<Vec<PathBuf>> {
+        let dir = self.dir.join(name);
+        if !dir.try_exists().map_err(at(&dir))? {
+            return Ok(Vec::new());
+        }
+        Ok(entries(&dir, false)?.iter().map(|file| dir.join(file)).collect())
+    }
+
+    /// Returns the places of all certificates of the members and the clients.
+    pub(super) fn pairs(&self) -> Result<Vec<Pair>> {
+        let pair = |group, name: &str, stem: &str| Pair {
+            folder: self.path(group, name),
+            stem: stem.to_owned(),
+        };
+        let mut pairs = Vec::new();
+        for name in self.names(MEMBERS)? {
+            pairs.extend([SERVER, PEER].map(|stem| pair(MEMBERS, &name, stem)));
+        }
+        pairs.extend(self.names(CLIENTS)?.iter().map(|name| pair(CLIENTS, name, name)));
+        Ok(pairs)
     }
 
     /// Returns the files of a member, including those that the operator has added.

@@ -2,12 +2,13 @@
 # Installs the files of one Quorate member. Run it as root on that member's machine. It contains private keys.
 #
 # Without data on the machine, it installs all files, and starts the member if that belongs to a new cluster.
-# If the member has data, it keeps the configuration file, and replaces only the certificates.
+# If the member has data, it keeps the configuration file, and replaces only the certificates and the revocation list.
 set -eu
 
 ETC=/etc/quorate
 DATA=/var/lib/quorate
 CONFIG=$ETC/quorate.yaml
+LIST=$ETC/revocations.crl
 
 fail() {
     echo "Error: $*" >&2
@@ -69,6 +70,68 @@ forbid_new_cluster() {
     if has_setting initial-cluster-state new; then sed -i '/^initial-cluster-state:/s/new/existing/' "$CONFIG"; fi
 }
 
+# revoked FILE: prints the serial numbers on a revocation list.
+revoked() { [ ! -e "$1" ] || sed -n 's/^revoked \([0-9a-f]*\).*/\1/p' "$1"; }
+
+keep_revocations() {
+    for serial in $(revoked "$LIST"); do
+        revoked "$STAGED/revocations.crl" | grep -qx "$serial" ||
+            fail "your setup is out of date: it would take back the revocation of the certificate $serial. Nothing was" \
+                "changed. Use the current setup. If that is lost, copy $LIST from this machine into" \
+                "the folder \"records\" of yours as $NAME.crl, run \"quorateutl setup renew $NAME\", and try again."
+    done
+}
+
+# uses_list FILE: succeeds if both ports of a configuration have the setup's list, and no other.
+uses_list() {
+    [ "$(grep -ciE '^[^#]*crl-?file' "$1")" = 2 ] && [ "$(grep -c "^[^#]*crl-file:[ \"']*$LIST" "$1")" = 2 ]
+}
+
+# A configuration from version 0.5 has no list.
+configure_list() {
+    cp -p "$CONFIG" "$STAGED/edited"
+    awk -v list="$LIST" '
+        /^ +crl-file:/ && index($0, list) { next }
+        is_first && /^ +[a-z]/ { match($0, /^ +/); print substr($0, 1, RLENGTH) "crl-file: " list; is_first = 0 }
+        /^(client|peer)-transport-security:/ { is_first = 1 }
+        { print }' "$CONFIG" >"$STAGED/edited"
+    if ! uses_list "$STAGED/edited" || ! quorate check --config-file "$STAGED/edited" >/dev/null 2>&1; then
+        fail "the files of $NAME were installed, but it still accepts revoked certificates. In $CONFIG, set" \
+            "\"crl-file: $LIST\" under client-transport-security and peer-transport-security, and restart it."
+    fi
+    cp -p "$CONFIG" "$CONFIG.previous"
+    sync "$STAGED/edited"
+    mv -f "$STAGED/edited" "$CONFIG"
+    sync "$ETC"
+    echo "Added crl-file to $CONFIG."
+}
+
+# Reports on the running process, which may be older than its configuration or its package.
+report_revocations() {
+    pid=$(systemctl show --property MainPID --value quorate) || pid=unknown
+    if [ "$pid" = 0 ]; then
+        echo "$NAME is not running. It will reject the revoked certificates when it starts."
+    elif grep -qsx crl:revocations /proc/"$pid"/task/*/comm; then
+        echo "$NAME rejects the revoked certificates, and closes their connections within seconds."
+    else
+        echo "Warning: revoked certificates can work on $NAME until it is restarted. Unless you have done so since the last" \
+            "revocation, run this on one machine at a time: systemctl restart quorate"
+    fi
+}
+
+renew() {
+    rm "$STAGED/quorate.yaml"
+    install_files
+    forbid_new_cluster
+    if [ -z "$(revoked "$LIST")" ] || uses_list "$CONFIG"; then
+        echo "Installed the certificates of $NAME. It uses them without a restart. $CONFIG was kept."
+    else
+        echo "Installed the certificates of $NAME."
+        configure_list
+    fi
+    [ -z "$(revoked "$LIST")" ] || report_revocations
+}
+
 install_files() {
     sync "$STAGED"/*
     mv -f "$STAGED"/* "$ETC"
@@ -92,13 +155,11 @@ start_new_cluster() {
 }
 
 finish() {
+    ! $IS_INSTALLED || keep_revocations
     # A member that has lost its disk keeps its settings too.
     if $IS_INSTALLED && { has_log || ! has_setting initial-cluster-state new; }; then
         if grep -qxF "$(grep '^initial-advertise-peer-urls:' "$STAGED/quorate.yaml")" "$CONFIG"; then
-            rm "$STAGED/quorate.yaml"
-            install_files
-            forbid_new_cluster
-            echo "Installed the certificates of $NAME. It uses them without a restart. $CONFIG was kept."
+            renew
             return
         fi
         ! has_log || fail "$NAME has another address on this machine, and nothing was changed. Is this the right machine?"
@@ -107,6 +168,7 @@ finish() {
     # Without data, it can only be waiting for a cluster.
     systemctl stop quorate
     install_files
+    [ -z "$(revoked "$LIST")" ] || uses_list "$CONFIG" || configure_list
     report=$(quorate check --config-file "$CONFIG" 2>&1) || fail "$NAME cannot start. Correct its files on the workstation, and try again:
 $report"
     systemctl enable --quiet quorate

@@ -4,9 +4,10 @@
 //! DIR/ca/              the two certificate authorities, which never leave the workstation
 //! DIR/members/NAME/    the contents of /etc/quorate on that machine
 //! DIR/clients/NAME/    a client's certificate, and the environment for quoratectl
+//! DIR/records/         all certificates that were ever issued, and the list of those that are revoked
 //! ```
 //!
-//! These files are the only state, so a member or a client is forgotten by deleting its folder.
+//! A member or a client is forgotten by deleting its folder. Its certificates stay on record.
 //!
 //! | module | job |
 //! | --- | --- |
@@ -14,6 +15,9 @@
 //! | `authority` | issues certificates; no I/O |
 //! | `texts` | writes and updates the configuration and the environment; no I/O |
 //! | `folder` | reads and writes the directory |
+//! | `records`, `revocations` | remember issued and revoked certificates |
+//! | `update` | writes new certificates together with their records |
+//! | `renew` | renews and revokes |
 //! | `installer` | packs a member's folder into a shell script |
 
 mod authority;
@@ -21,28 +25,32 @@ pub(crate) mod cli;
 mod folder;
 mod installer;
 mod names;
+mod records;
+mod renew;
+mod revocations;
 #[cfg(test)]
 mod tests;
 mod texts;
+mod update;
 
 use crate::member::quote;
 use crate::{Result, source};
 use authority::{Authorities, Files, Validity};
 use cli::{Command, Setup};
 use ctl::{Failure, write_out};
-use folder::{CLIENTS, Folder, MEMBERS};
+use folder::{CLIENTS, Folder, MEMBERS, RECORDS};
 use names::Machine;
-use std::io::IsTerminal;
+use records::Records;
+use revocations::{LIST, Revocations};
 use std::path::Path;
 use texts::{CONFIG, ENVIRONMENT};
+use update::Update;
 
 const ROOT: &str = "root";
 
 pub(crate) fn run(flags: &Setup) -> Result {
-    if matches!(flags.command, Command::Installer(_)) && std::io::stdout().is_terminal() {
-        return Err(Failure::arguments(
-            "the script contains private keys; pipe it to the machine, as in `| ssh root@ADDRESS sh`",
-        ));
+    if matches!(flags.command, Command::Installer(_)) {
+        installer::protect_output()?;
     }
     write_out(execute(flags, (source::now_ms() / 1000) as i64)?.as_bytes())
 }
@@ -58,7 +66,7 @@ fn execute(flags: &Setup, now_secs: i64) -> Result<String> {
         Command::Cluster(new) => cluster(dir, new, validity(&new.lifetime)),
         Command::Member(new) => member(&Folder::open(dir)?, new, validity(&new.lifetime)),
         Command::Client(new) => client(&Folder::open(dir)?, new, validity(&new.lifetime)),
-        Command::Renew(some) => renew(&Folder::open(dir)?, &some.args, validity(&some.lifetime)),
+        Command::Renew(some) => renew::run(&Folder::open(dir)?, some, validity(&some.lifetime)),
         Command::Installer(one) => installer::script(&Folder::open(dir)?, &one.args, now_secs),
     }
 }
@@ -70,16 +78,22 @@ fn cluster(dir: &Path, flags: &cli::Cluster, validity: Validity) -> Result<Strin
     let peers = texts::peers(&machines);
     let endpoints = texts::endpoints(&peers);
     let mut folders = vec![(Path::new(folder::AUTHORITIES).to_owned(), authorities.files())];
+    let mut records = Records::default();
+    let list = Revocations::default().text(&authorities, &records, validity.now_secs)?;
+    let list = (LIST.to_owned(), list);
     for machine in &machines {
         let mut files = authorities.member(&machine.name, &machine.hosts, validity)?;
+        records.add(&files);
         let config = texts::config(machine, &peers, &authorities.token());
-        files.push((CONFIG.to_owned(), config));
+        files.extend([(CONFIG.to_owned(), config), list.clone()]);
         folders.push((Path::new(MEMBERS).join(&machine.name), files));
     }
     for name in &clients {
         let files = client_files(dir, &authorities, name, true, &endpoints, validity)?;
+        records.add(&files);
         folders.push((Path::new(CLIENTS).join(name), files));
     }
+    folders.push((RECORDS.into(), [records.files(), vec![list]].concat()));
     folder::create(dir, &folders)?;
 
     let mut text = format!(
@@ -105,7 +119,7 @@ fn cluster(dir: &Path, flags: &cli::Cluster, validity: Validity) -> Result<Strin
 
 fn member(folder: &Folder, flags: &cli::Member, validity: Validity) -> Result<String> {
     let machines = names::machines(&flags.args)?;
-    let (authorities, configs) = (folder.authorities()?, folder.configs()?);
+    let (mut update, configs) = (Update::begin(folder)?, folder.configs()?);
     let mut peers = folder.peers()?;
     for Machine { name, .. } in &machines {
         match (peers.remove(name), flags.replace) {
@@ -127,31 +141,29 @@ fn member(folder: &Folder, flags: &cli::Member, validity: Validity) -> Result<St
         peers.insert(name, url);
     }
 
-    // Everything that can fail because of the input comes before the first write.
-    let mut changes = Vec::new();
     for machine in &machines {
         // A copy, because the operator may have added settings that all members need.
         let model = configs.get(&machine.name).or(configs.values().next());
         let model =
             model.ok_or_else(|| Failure::error("there is no member left to copy the settings from"))?;
-        let mut files = authorities.member(&machine.name, &machine.hosts, validity)?;
+        let mut files = update
+            .authorities
+            .member(&machine.name, &machine.hosts, validity)?;
         files.push((CONFIG.to_owned(), texts::joining(model, machine, &peers)?));
-        changes.push((MEMBERS, machine.name.clone(), files));
+        update.add(MEMBERS, &machine.name, files);
     }
     for (name, config) in &configs {
         if machines.iter().all(|machine| machine.name != *name) {
             let files = vec![(CONFIG.to_owned(), texts::with_peers(config, &peers)?)];
-            changes.push((MEMBERS, name.clone(), files));
+            update.add(MEMBERS, name, files);
         }
     }
     let endpoints = texts::endpoints(&peers);
     for name in folder.names(CLIENTS)? {
         let environment = texts::with_endpoints(&folder.read(CLIENTS, &name, ENVIRONMENT)?, &endpoints);
-        changes.push((CLIENTS, name, vec![(ENVIRONMENT.to_owned(), environment)]));
+        update.add(CLIENTS, &name, vec![(ENVIRONMENT.to_owned(), environment)]);
     }
-    for (group, name, files) in &changes {
-        folder.write(group, name, files)?;
-    }
+    update.commit(validity.now_secs)?;
 
     let mut text = String::new();
     for machine in &machines {
@@ -183,16 +195,35 @@ fn client(folder: &Folder, flags: &cli::Client, validity: Validity) -> Result<St
             path.display()
         )));
     }
-    let (authorities, endpoints) = (folder.authorities()?, texts::endpoints(&folder.peers()?));
+    let (mut update, endpoints) = (Update::begin(folder)?, texts::endpoints(&folder.peers()?));
     let is_user = !flags.no_user;
-    let files = client_files(folder.dir(), &authorities, name, is_user, &endpoints, validity)?;
-    folder.write(CLIENTS, name, &files)?;
-    Ok(format!(
+    let files = client_files(
+        folder.dir(),
+        &update.authorities,
+        name,
+        is_user,
+        &endpoints,
+        validity,
+    )?;
+    update.add(CLIENTS, name, files);
+    let mut text = format!(
         "Created {}. Give this folder to the application, and create its user:\n  \
          quoratectl user add {name}{} --prefix {name}/\n",
         path.display(),
         if is_user { " --no-password" } else { "" }
-    ))
+    );
+    let identifies_user = |earlier: &x509::Certificate| {
+        authority::hosts(earlier).is_empty()
+            && earlier.not_after().0 > validity.now_secs
+            && !update.revocations.has(earlier)
+    };
+    if update.records.of(name).any(identifies_user) {
+        text += &format!(
+            "\nWarning: an earlier certificate of {name} is still valid. To revoke it, run `setup renew {name} --revoke`.\n"
+        );
+    }
+    update.commit(validity.now_secs)?;
+    Ok(text)
 }
 
 fn client_files(
@@ -207,45 +238,6 @@ fn client_files(
     let mut files = authorities.client(name, is_user, validity)?;
     files.push((ENVIRONMENT.to_owned(), texts::environment(name, &path, endpoints)));
     Ok(files)
-}
-
-fn renew(folder: &Folder, wanted: &[String], validity: Validity) -> Result<String> {
-    let (authorities, peers) = (folder.authorities()?, folder.peers()?);
-    let clients = folder.names(CLIENTS)?;
-    let is_known = |name: &String| peers.contains_key(name) || clients.contains(name);
-    if let Some(name) = wanted.iter().find(|name| !is_known(name)) {
-        return Err(Failure::error(format!(
-            "{} has no member or client {name}",
-            folder.dir().display()
-        )));
-    }
-    let is_wanted = |name: &String| wanted.is_empty() || wanted.contains(name);
-    let (mut changes, mut installs, mut copies) = (Vec::new(), String::new(), String::new());
-    for (name, url) in peers.iter().filter(|(name, _)| is_wanted(name)) {
-        let hosts = authority::hosts(&folder.certificate(MEMBERS, name, authority::SERVER)?);
-        changes.push((MEMBERS, name, authorities.member(name, &hosts, validity)?));
-        installs += &installer::command(folder.dir(), name, texts::host(url));
-    }
-    for name in clients.iter().filter(|name| is_wanted(name)) {
-        let is_user = folder.certificate(CLIENTS, name, name)?.common_name().is_some();
-        changes.push((CLIENTS, name, authorities.client(name, is_user, validity)?));
-        copies += &format!("  {}\n", folder.path(CLIENTS, name).display());
-    }
-    for (group, name, files) in &changes {
-        folder.write(group, name, files)?;
-    }
-
-    let mut text = format!(
-        "The new certificates are valid until {}. The old ones keep working until they expire.\n",
-        authorities.expiry(validity).date()
-    );
-    if !installs.is_empty() {
-        text += &format!("\nInstall them on the members, which need no restart:\n{installs}");
-    }
-    if !copies.is_empty() {
-        text += &format!("\nGive the clients their new folders:\n{copies}");
-    }
-    Ok(text)
 }
 
 /// With a slash, because `.` searches the `PATH` for any other name.

@@ -22,12 +22,14 @@ client-transport-security:
   cert-file: /etc/quorate/server.pem
   key-file: /etc/quorate/server.key
   trusted-ca-file: /etc/quorate/ca.pem
+  crl-file: /etc/quorate/revocations.crl
   client-cert-auth: true
 # Members have a CA of their own, so that no client can act as one.
 peer-transport-security:
   cert-file: /etc/quorate/peer.pem
   key-file: /etc/quorate/peer.key
   trusted-ca-file: /etc/quorate/peer-ca.pem
+  crl-file: /etc/quorate/revocations.crl
   client-cert-auth: true
 
 # How long you can undo a change. For configuration, use 72h. Remove this line for Kubernetes, which compacts by itself.

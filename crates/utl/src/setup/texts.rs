@@ -1,7 +1,9 @@
 //! A member's configuration file and a client's environment. An update changes single lines, so the operator's own
 //! settings and comments survive it.
 
+use super::folder::RECORDS;
 use super::names::Machine;
+use super::revocations::LIST;
 use crate::Result;
 use crate::member::quote;
 use ctl::Failure;
@@ -85,6 +87,44 @@ pub(super) fn joining(model: &str, machine: &Machine, peers: &Peers) -> Result<S
 
 pub(super) fn with_peers(config: &str, peers: &Peers) -> Result<String> {
     checked(config, &[initial_cluster(peers)])
+}
+
+/// Makes both ports use the setup's revocation list, which version 0.5 did not have. The error ends a sentence about the file.
+pub(super) fn with_revocations(config: &str) -> Result<String, String> {
+    let mut changed = config.to_owned();
+    for section in ["client-transport-security", "peer-transport-security"] {
+        let list = |config: &str| {
+            let all: serde_yaml::Value = serde_yaml::from_str(config).ok()?;
+            Some(all.get(section)?.get("crl-file")?.as_str()?.to_owned())
+        };
+        match list(&changed) {
+            Some(path) if Path::new(&path).ends_with(LIST) => continue,
+            Some(path) => {
+                return Err(format!(
+                    "has a crl-file of your own, {path:?}. To switch to the setup's list and keep your entries, copy yours \
+                     to {RECORDS}/own.crl in the setup, and remove the setting here and on the machine"
+                ));
+            }
+            None => {}
+        }
+        let setting = format!("crl-file: /etc/quorate/{LIST}");
+        let mut lines = Vec::from_iter(changed.lines().map(str::to_owned));
+        if let Some(header) = lines.iter().position(|line| line.starts_with(section)) {
+            let is_key = |line: &&String| !line.trim().is_empty() && !line.trim().starts_with('#');
+            let first = lines[header + 1..]
+                .iter()
+                .find(is_key)
+                .cloned()
+                .unwrap_or_default();
+            let indent = &first[..first.len() - first.trim_start().len()];
+            lines.insert(header + 1, format!("{indent}{setting}"));
+        }
+        changed = lines.join("\n") + "\n";
+        if list(&changed).is_none() {
+            return Err(format!("needs `{setting}` under {section}; add it by hand"));
+        }
+    }
+    Ok(changed)
 }
 
 /// Returns the value of a setting at the top level.

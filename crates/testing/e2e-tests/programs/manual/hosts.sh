@@ -23,6 +23,7 @@ start | restart)
         wait
     ) </dev/null >/var/lib/journal 2>&1 &
     ;;
+show) if is_running; then cat /var/lib/pid; else echo 0; fi ;;
 is-active) is_running && grep -q 'ready to serve' /var/lib/journal ;;
 esac
 END

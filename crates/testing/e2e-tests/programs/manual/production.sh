@@ -14,6 +14,19 @@ served() {
     (set +o pipefail && openssl s_client -connect "$1" -cert "$ETCDCTL_CERT" -key "$ETCDCTL_KEY" </dev/null 2>/dev/null |
         openssl x509 -noout -serial)
 }
+# Runs the installers that the last command has printed.
+follow_printed() {
+    local lines line
+    mapfile -t lines < <(grep '^  quorateutl setup installer' printed)
+    for line in "${lines[@]}"; do (cd workstation && eval "$line"); done >printed
+}
+# is_rejected FOLDER NUMBER …: fails unless these machines reject a client's certificate as revoked.
+is_rejected() {
+    local n
+    for n in "${@:2}"; do
+        (. "$WORK/$1/env" && ETCDCTL_ENDPOINTS=https://10.0.0.$n:2379 refused Revoked quoratectl --command-timeout 1s get a)
+    done
+}
 
 # Start the cluster. One machine was started with the package's settings by mistake.
 ssh root@10.0.0.2 systemctl start quorate
@@ -62,6 +75,15 @@ as billing
 refused 'permission denied' quoratectl put shop/open no
 as root
 
+# Remove an application
+cp -r "$SETUP/clients/billing" old-billing
+run 'quoratectl user delete billing'
+run 'quorateutl setup renew billing'
+follow_printed
+run 'rm -r'
+quoratectl user add billing --no-password
+is_rejected old-billing 1 2 3
+
 # Prepare a new machine, with the commands that the first one prints.
 ssh root@10.0.0.3 systemctl stop quorate
 command install -d -o 4711 10.0.0.4/lib/disk
@@ -96,8 +118,40 @@ done
 touch renewed
 wait $WRITER
 
+# Revoke a certificate. node2 is configured as by version 0.5, and the thief has the one from before the renewal.
+sed -i /crl-file/d 10.0.0.2/etc/quorate/quorate.yaml
+rm 10.0.0.2/etc/quorate/revocations.crl
+ssh root@10.0.0.2 systemctl restart quorate
+await quoratectl endpoint health
+cp -r "$SETUP" outdated
+(. old-shop/env && ETCDCTL_ENDPOINTS=https://10.0.0.1:2379 exec quoratectl watch shop/counter --rev 1) >watched 2>&1 &
+THIEF=$!
+await grep -q PUT watched
+run 'quorateutl setup renew shop'
+run 'quorateutl setup installer node1'
+await grep -q 'certificate was revoked.*"shop"' 10.0.0.1/journal
+kill $THIEF 2>/dev/null || true
+install node3 4
+for n in 1 2; do install node2 2 >printed && printed 'until it is restarted'; done
+ssh root@10.0.0.2 systemctl restart quorate
+await quoratectl endpoint health
+install node2 2 >printed && printed 'rejects the revoked'
+SETUP=$WORK/outdated refused 'take back the revocation' install node1 1
+is_rejected old-shop 1 2 4
+
+# The same for root and for a member, whose own connections continue with its new certificate.
+cp -r "$SETUP/clients/root" old-root
+cp -r "$SETUP/members/node2" old-node2
+(cd workstation && quorateutl setup renew root node2 --revoke) >printed
+follow_printed
+is_rejected old-root 1 2 4
+await grep -q 'certificate was revoked.*"node2"' 10.0.0.1/journal
+refused revoked get --insecure --cert old-node2/peer.pem --key old-node2/peer.key https://10.0.0.1:2380/version
+await quoratectl endpoint health
+
 # Certificate errors
 STATUS=1 run ETCDCTL_ENDPOINTS=
+journalctl() { grep -v revoked "$WORK/10.0.0.1/journal"; }
 run journalctl
 take 'ROCKSDB_LIB_DIR=auto cargo install'
 

@@ -1,5 +1,7 @@
 //! Runs the commands on a real directory, and judges the files as members and clients would.
 
+mod revocation;
+
 use super::authority::{TrustBug, parse};
 use super::*;
 use crate::cli::Command as Tool;
@@ -77,7 +79,7 @@ fn check_trust() -> Result<(), String> {
         workstation.run(line).unwrap();
         for path in workstation.files().into_keys() {
             let file = path.strip_prefix(workstation.path("")).unwrap().to_str().unwrap();
-            if !file.ends_with(".pem") || file.ends_with("ca.pem") {
+            if !file.ends_with(".pem") || file.ends_with("ca.pem") || file.starts_with(RECORDS) {
                 continue;
             }
             let accepts = |ca, purpose| workstation.accepts(ca, file, purpose, NOW);
@@ -169,6 +171,8 @@ fn a_repeated_command_or_bad_input_changes_nothing() {
         ("member d=0.0.0.0", "other machines reach"),
         ("member d=https://10.0.0.9:2380", "leave out the scheme"),
         ("renew shop nobody", "no member or client nobody"),
+        ("renew --revoke", "needs the names"),
+        ("renew shop nobody --revoke", "no member or client nobody"),
         ("renew --days 0", "--days"),
         ("installer shop", "007, a, root"),
     ] {
@@ -210,7 +214,12 @@ fn a_renewal_keeps_the_addresses_and_the_settings() {
     assert!(renewed.is_valid_for("b.example") && renewed.is_valid_for("10.0.0.2"));
     let mut changed = workstation.files();
     changed.retain(|path, text| before[path] != *text);
-    assert_eq!(changed.len(), 6, "three pairs: {:?}", changed.keys());
+    assert_eq!(
+        changed.len(),
+        7,
+        "three pairs and their record: {:?}",
+        changed.keys()
+    );
 }
 
 #[cfg(target_os = "linux")]

@@ -1,0 +1,61 @@
+//! The way from new certificates to the disk, for all commands that extend a setup. Nothing is written before everything
+//! has been read and issued.
+
+use super::authority::{Authorities, Files};
+use super::folder::{Folder, MEMBERS, RECORDS};
+use super::records::Records;
+use super::revocations::{LIST, Revocations};
+use crate::Result;
+use std::collections::BTreeMap;
+
+pub(super) struct Update<'a> {
+    folder: &'a Folder,
+    pub authorities: Authorities,
+    /// Without the certificates of this update.
+    pub records: Records,
+    pub revocations: Revocations,
+    /// By group and name.
+    folders: BTreeMap<(&'static str, String), Files>,
+}
+
+impl Update<'_> {
+    pub(super) fn begin(folder: &Folder) -> Result<Update<'_>> {
+        let authorities = folder.authorities()?;
+        Ok(Update {
+            folder,
+            records: Records::load(folder, &authorities)?,
+            revocations: Revocations::load(folder)?,
+            authorities,
+            folders: BTreeMap::new(),
+        })
+    }
+
+    /// Adds files for the folder of a member or a client.
+    pub(super) fn add(&mut self, group: &'static str, name: &str, files: Files) {
+        let entry = self.folders.entry((group, name.to_owned()));
+        entry.or_default().extend(files);
+    }
+
+    pub(super) fn commit(mut self, now_secs: i64) -> Result {
+        let list = self
+            .revocations
+            .text(&self.authorities, &self.records, now_secs)?;
+        for name in self.folder.names(MEMBERS)? {
+            self.add(MEMBERS, &name, Files::new());
+        }
+        for ((group, _), files) in &mut self.folders {
+            self.records.add(files);
+            if *group == MEMBERS {
+                files.push((LIST.to_owned(), list.clone()));
+            }
+        }
+        // The records come first, so that an interruption leaves no certificate that cannot be revoked.
+        let mut records = self.records.files();
+        records.push((LIST.to_owned(), list));
+        self.folder.write("", RECORDS, &records)?;
+        for ((group, name), files) in &self.folders {
+            self.folder.write(group, name, files)?;
+        }
+        Ok(())
+    }
+}
