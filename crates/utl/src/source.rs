@@ -7,6 +7,7 @@ use crate::{Result, log, progress};
 use archive::{Key, Location, Reader, Target};
 use ctl::Failure;
 use restore::{Context, Event, Replay, Request, format_time};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
@@ -36,11 +37,13 @@ pub fn open(source: &Source) -> Result<Reader> {
         .ok_or_else(|| Failure::error(missing()))
 }
 
-/// Creates a directory for temporary files in `parent`, or in that of the system.
+/// Creates a directory for temporary files in `parent`, or in that of the system. Only its owner can enter it, because
+/// the storage engines choose the modes of their files.
 pub fn temporary_dir(parent: Option<&Path>) -> Result<TempDir> {
     let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
     let dir = tempfile::Builder::new()
         .prefix(".quorate-restore-")
+        .permissions(PermissionsExt::from_mode(0o700))
         .tempdir_in(&parent);
     dir.map_err(|error| Failure::io(format!("{}: {}", parent.display(), ctl::go::io_error(&error))))
 }

@@ -51,7 +51,11 @@ impl Replay {
             backup::Error::NoDatabase | backup::Error::Database(_) => damaged(error.to_string()),
             error => Error::store(&error),
         };
-        let dir = tempfile::tempdir_in(context.dir).map_err(local)?;
+        // The directory will have all keys and password hashes.
+        let dir = tempfile::Builder::new()
+            .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700))
+            .tempdir_in(context.dir)
+            .map_err(local)?;
         let path = dir.path().join("snapshot.db");
         let mut file = BufWriter::new(File::create_new(&path).map_err(local)?);
         let read = {

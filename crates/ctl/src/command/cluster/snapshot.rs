@@ -69,10 +69,11 @@ async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Resu
         .client_of(endpoint)
         .await
         .map_err(|failure| failure.message.unwrap_or_default())?;
+    // A file that was left there would keep its mode and its readers.
+    _ = std::fs::remove_file(part);
     let mut file = OpenOptions::new()
         .write(true)
-        .create(true)
-        .truncate(true)
+        .create_new(true)
         .mode(0o600)
         .open(part)
         .map_err(|error| format!("could not open {part} (open {part}: {})", io_error(&error)))?;

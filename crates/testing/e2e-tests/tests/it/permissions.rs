@@ -1,6 +1,6 @@
 //! File permissions: other users of the machine cannot read the data.
 
-use e2e_tests::Setup;
+use e2e_tests::{Setup, binary};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -28,6 +28,48 @@ async fn files_are_private_in_a_readable_data_directory() {
         })
         .collect();
     assert!(open.is_empty(), "other users can read {open:?}");
+}
+
+/// Catches files of the tools that get their mode from the umask, from a default ACL, or from the file that they replace.
+#[tokio::test]
+async fn the_tools_write_nothing_that_everyone_can_read() {
+    let mut cluster = Setup::default().start(1).await;
+    let mut client = cluster.client().await;
+    client.put("secret", "value", None).await.unwrap();
+    let out = cluster.dir().join("out");
+    fs::create_dir(&out).unwrap();
+    // Owner, group and others get everything. Where the file system has no ACLs, the umask does the same.
+    let acl = [2u32, 0x7_0001, !0, 0x7_0004, !0, 0x7_0020, !0].map(u32::to_le_bytes);
+    let flags = rustix::fs::XattrFlags::empty();
+    _ = rustix::fs::setxattr(&out, "system.posix_acl_default", &acl.concat(), flags);
+    let run = |script: &str| {
+        let output = std::process::Command::new("sh")
+            .args(["-ec", &format!("umask 0; {script}")])
+            .env("CTL", binary("QUORATECTL_BIN", "quoratectl"))
+            .env("UTL", binary("QUORATEUTL_BIN", "quorateutl"))
+            .current_dir(&out)
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    run(&format!(
+        "export ETCDCTL_ENDPOINTS={}
+        touch old.db new.db.part old.json
+        for name in old new; do $CTL snapshot save $name.db; $CTL export secret -o $name.json; done
+        mkdir restored; $UTL snapshot restore new.db --data-dir restored
+        $UTL setup cluster a=127.0.0.1; $UTL setup renew; $UTL setup installer a >installer.sh",
+        cluster.members[0].endpoint()
+    ));
+    cluster.members[0].stop().await;
+    run(&format!(
+        "ETCD_DATA_DIR={} $UTL member export stopped.db",
+        cluster.members[0].data_dir().display()
+    ));
+
+    let is_open = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o007 != 0;
+    let mut public = below(&out);
+    public.retain(|path| path.is_file() && path.ancestors().take_while(|path| *path != out).all(is_open));
+    assert!(public.is_empty(), "everyone can read {public:?}");
 }
 
 fn below(dir: &Path) -> Vec<PathBuf> {
