@@ -4,9 +4,11 @@ use super::must_exist;
 use crate::cli::Status;
 use crate::directory::open_database;
 use crate::print::Report;
-use crate::{Result, progress};
+use crate::{Result, log, progress};
 use ctl::print::Format;
 use ctl::{Failure, write_out};
+use std::fs::File;
+use std::path::Path;
 use std::time::Duration;
 
 pub fn run(flags: &Status, timeout: Duration, format: impl Fn() -> Result<Format>) -> Result {
@@ -26,8 +28,29 @@ pub fn run(flags: &Status, timeout: Duration, format: impl Fn() -> Result<Format
             wrong.join("\n")
         )));
     }
+    verify_checksum(path)?;
     let database = database.with_progress(progress::bar("reading"));
     let status = database.status().map_err(Failure::error)?;
     drop(database);
     write_out(&Report::Status(&status).render(format)?)
+}
+
+/// The structure of the database does not reveal a changed key or value.
+fn verify_checksum(path: &Path) -> Result {
+    let verified = File::open(path)
+        .map_err(backup::Error::Read)
+        .and_then(|mut file| backup::verify_hash_with_progress(&mut file, &progress::bar("verifying")));
+    match verified {
+        Err(backup::Error::NoHash) => {
+            let message = "the file has no checksum, so its contents were not verified; it is a copy of a database, or a \
+                           snapshot that was cut off";
+            log("warn", message, &[("path", &path.display().to_string())]);
+            Ok(())
+        }
+        Err(backup::Error::Hash { .. }) => Err(Failure::error(format!(
+            "snapshot file integrity check failed. {} is damaged: it does not match its SHA-256 checksum",
+            path.display()
+        ))),
+        verified => verified.map_err(Failure::error),
+    }
 }

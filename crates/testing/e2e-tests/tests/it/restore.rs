@@ -211,7 +211,16 @@ async fn corrupt_snapshot_is_rejected_with_cause() {
         "{message}"
     );
 
+    // The database itself is intact.
+    let mut flipped = whole.clone();
+    *flipped.last_mut().unwrap() ^= 1;
+    std::fs::write(&file, &flipped).unwrap();
+    let (code, message) = refused(&["snapshot", "status", path]);
+    assert!(code == 1 && message.contains("is damaged"), "{message}");
+
     std::fs::write(&file, &whole[..whole.len() - 32]).unwrap();
+    let status = utl(&["snapshot", "status", path]);
+    assert!(status.status.success() && String::from_utf8_lossy(&status.stderr).contains("no checksum"));
     let (code, message) = restore(&[]);
     assert!(
         code == 1 && message.contains("snapshot missing hash"),
