@@ -13,7 +13,7 @@ use rcgen::{
 use seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
-use x509::{Certificate, Date, Purpose, TrustedRoots};
+use x509::{Certificate, Date, PublicKey, Purpose, TrustedRoots};
 
 /// The names of the files with each certificate and its key, without `.pem` and `.key`.
 pub(super) const CA: &str = "ca";
@@ -23,6 +23,10 @@ pub(super) const PEER: &str = "peer";
 
 const DAY_SECS: i64 = 86_400;
 const CA_DAYS: i64 = 20 * 365;
+/// Replacing a CA takes three rounds through all applications, so the warning comes a whole renewal period ahead.
+const CA_WARNING_DAYS: u16 = 365;
+/// Begins the common name of each CA that this tool has made.
+const CA_PREFIX: &str = "Quorate ";
 /// Certificates become valid this long before they are issued, because new machines often have the wrong time zone.
 const LEEWAY_SECS: i64 = DAY_SECS;
 /// The last second of the year 9999. Members enforce an expired revocation list, but other programs reject everyone.
@@ -60,8 +64,11 @@ pub(super) struct PemCertificate {
 
 pub(super) struct Authority {
     name: &'static str,
-    /// Can have further certificates while the CA is being rotated. The first one signs.
+    /// Can have further certificates while the CA is being replaced.
     pem: String,
+    /// The certificates in `pem`.
+    pub trusted: Vec<PemCertificate>,
+    /// The one that belongs to the key.
     pub certificate: Certificate,
     issuer: Issuer<'static, KeyPair>,
 }
@@ -89,11 +96,25 @@ impl Authorities {
         format!("quorate-{}", label(self.peers.issuer.key()))
     }
 
-    /// Returns whether one of the CAs has signed a certificate.
+    /// Returns whether a certificate is from one of the CAs, or from their predecessors while those are still trusted.
     pub(super) fn has_issued(&self, certificate: &Certificate) -> bool {
-        let files = [&self.clients.pem, &self.peers.pem];
-        let mut all = files.into_iter().flat_map(|pem| parse_all(pem)).flatten();
-        all.any(|ca| is_signed_by(certificate, &ca.certificate))
+        [&self.clients, &self.peers].into_iter().any(|own| {
+            let mut trusted = own.trusted.iter().map(|ca| &ca.certificate);
+            trusted.any(|ca| (own.is(ca) || is_generated(ca)) && is_signed_by(certificate, ca))
+        })
+    }
+
+    /// Returns a paragraph if a CA expires soon, or shortens the life of the certificates.
+    pub(super) fn expiry_warning(&self, validity: Validity) -> Option<String> {
+        let [clients, peers] = [&self.clients, &self.peers].map(|own| own.certificate.not_after().0);
+        let days = i64::from(validity.days.max(CA_WARNING_DAYS));
+        (clients.min(peers) < validity.now_secs + days * DAY_SECS).then(|| {
+            format!(
+                "\nWarning: the CA expires on {}, and no certificate works after that. Before then, follow \"Replace the \
+                 CAs\" in tls.md.\n",
+                time(clients.min(peers)).date()
+            )
+        })
     }
 
     /// Returns when a certificate that is issued now stops working.
@@ -138,7 +159,7 @@ impl Authority {
     fn generate(name: &'static str, port: &str, now_secs: i64) -> Result<Authority> {
         let key = KeyPair::generate().map_err(Failure::error)?;
         // Unique, so that clients can trust two clusters, or an old and a new CA.
-        let mut params = ca_params(&format!("Quorate {port} CA {}", label(&key)));
+        let mut params = ca_params(&format!("{CA_PREFIX}{port} CA {}", label(&key)));
         params.not_before = time(now_secs - LEEWAY_SECS);
         params.not_after = time(now_secs + CA_DAYS * DAY_SECS);
         let pem = params.self_signed(&key).map_err(Failure::error)?.pem();
@@ -146,16 +167,39 @@ impl Authority {
     }
 
     pub(super) fn load(name: &'static str, pem: String, key: &str) -> Result<Authority> {
-        let certificate = parse(&pem).map_err(|reason| Failure::error(format!("{name}.pem {reason}")))?;
+        let unusable = |reason: String| Failure::error(format!("{name}.pem {reason}"));
+        let first = parse(&pem).map_err(unusable)?;
+        let trusted = parse_all(&pem).map_err(unusable)?;
+        let public_key = public_key(key.as_bytes());
+        let mut all = trusted.iter().map(|ca| &ca.certificate);
+        let certificate = all.find(|ca| Some(ca.public_key()) == public_key.as_ref());
+        let certificate = certificate.cloned().unwrap_or(first);
         let key = KeyPair::from_pem(key)
             .map_err(|error| Failure::error(format!("{name}.key has no usable private key: {error}")))?;
         let params = ca_params(certificate.common_name().unwrap_or_default());
         Ok(Authority {
             name,
             pem,
+            trusted,
             certificate,
             issuer: Issuer::new(params, key),
         })
+    }
+
+    /// Returns the name of the file with the trusted certificates.
+    pub(super) fn file(&self) -> String {
+        format!("{}.pem", self.name)
+    }
+
+    /// Returns whether a certificate is that of the CA that signs, perhaps with other dates.
+    pub(super) fn is(&self, other: &Certificate) -> bool {
+        other.public_key() == self.certificate.public_key()
+            && other.subject_der() == self.certificate.subject_der()
+    }
+
+    /// Returns whether one of the trusted CAs has signed a certificate.
+    pub(super) fn accepts(&self, certificate: &Certificate) -> bool {
+        (self.trusted.iter()).any(|ca| is_signed_by(certificate, &ca.certificate))
     }
 
     fn expiry(&self, validity: Validity) -> i64 {
@@ -250,10 +294,23 @@ pub(super) fn parse_all(text: &str) -> Result<Vec<PemCertificate>, String> {
 }
 
 /// Returns whether a CA has signed a certificate, even if one of them has expired since.
-pub(super) fn is_signed_by(certificate: &Certificate, ca: &Certificate) -> bool {
+fn is_signed_by(certificate: &Certificate, ca: &Certificate) -> bool {
     let date = certificate.not_before().max(ca.not_before());
     let roots = TrustedRoots::new(vec![ca.clone()]);
-    roots.verify(certificate, &[], Purpose::Client, date).is_ok()
+    let is_valid = |purpose| roots.verify(certificate, &[], purpose, date).is_ok();
+    is_valid(Purpose::Client) || is_valid(Purpose::Server)
+}
+
+/// Returns whether this tool has made a CA.
+pub(super) fn is_generated(ca: &Certificate) -> bool {
+    ca.common_name().is_some_and(|name| name.starts_with(CA_PREFIX))
+}
+
+/// Returns the public part of the first private key in a file.
+pub(super) fn public_key(file: &[u8]) -> Option<PublicKey> {
+    let blocks = x509::pem::parse(file).blocks;
+    let key = (blocks.iter()).find_map(|block| x509::PrivateKey::from_der(&block.der).ok())?;
+    Some(key.public_key().clone())
 }
 
 /// Returns the name of the member or the client. The inverse of [`subject`].

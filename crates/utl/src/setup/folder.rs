@@ -29,6 +29,8 @@ pub(super) struct Folder {
 
 /// The place of a certificate and its key.
 pub(super) struct Pair {
+    pub group: &'static str,
+    pub name: String,
     pub folder: PathBuf,
     /// The name of both files, without the extension.
     pub stem: String,
@@ -176,6 +178,8 @@ impl Folder {
     /// Returns the places of all certificates of the members and the clients.
     pub(super) fn pairs(&self) -> Result<Vec<Pair>> {
         let pair = |group, name: &str, stem: &str| Pair {
+            group,
+            name: name.to_owned(),
             folder: self.path(group, name),
             stem: stem.to_owned(),
         };

@@ -1,7 +1,8 @@
 #!/bin/sh
 # Installs the files of one Quorate member. Run it as root on that member's machine. It contains private keys.
+# Don't keep a copy for later: on reinstalled machines, it could create the cluster again.
 #
-# Without data on the machine, it installs all files, and starts the member if that belongs to a new cluster.
+# Without data on the machine, it installs all files, and starts the member unless it has to be added first.
 # If the member has data, it keeps the configuration file, and replaces only the certificates and the revocation list.
 set -eu
 
@@ -9,14 +10,18 @@ ETC=/etc/quorate
 DATA=/var/lib/quorate
 CONFIG=$ETC/quorate.yaml
 LIST=$ETC/revocations.crl
+LOGS=/var/log/quorate
+# The workstation gives a member the permission to create the cluster only once. It stays here until the member is started, so
+# that a failed installation can be repeated.
+TICKET=$ETC/.new-cluster
 
 fail() {
     echo "Error: $*" >&2
     exit 1
 }
 
-# has_setting KEY VALUE: succeeds if the installed configuration has it.
-has_setting() { sed -e 's/#.*//' -e "s/[\"' \r]//g" "$CONFIG" 2>/dev/null | grep -qxF "$1:$2"; }
+# has_setting KEY VALUE [FILE]: succeeds if a configuration has it, by default the installed one.
+has_setting() { sed -e 's/#.*//' -e "s/[\"' \r]//g" "${3:-$CONFIG}" 2>/dev/null | grep -qxF "$1:$2"; }
 
 # installed KEY: prints the value of a setting.
 installed() { sed -n "s/^$1: *[\"']\{0,1\}\([^\"' #]*\).*/\1/p" "$CONFIG" 2>/dev/null || true; }
@@ -33,13 +38,20 @@ is_here() {
     return 1
 }
 
+main_pid() { systemctl show --property MainPID --value quorate || echo unknown; }
+
+# keep_ticket DEADLINE
+keep_ticket() { printf '%s\n' "$1" "$TOKEN $NAME" >"$TICKET"; }
+
+may_create() { [ "$(sed 1d "$TICKET" 2>/dev/null)" = "$TOKEN $NAME" ] && [ "$(date +%s)" -lt "$(sed 1q "$TICKET")" ]; }
+
 # begin NAME TOKEN HOST OTHER=HOST …
 begin() {
     NAME=$1
+    TOKEN=$2
     [ "$(id -u)" = 0 ] || fail "run this script as root, for example with: ssh USER@ADDRESS sudo sh"
-    { command -v quorate && getent group quorate; } >/dev/null || fail "install the quorate package on this machine first"
     IS_INSTALLED=false
-    if has_setting name "$NAME" && has_setting initial-cluster-token "$2"; then IS_INSTALLED=true; fi
+    if has_setting name "$NAME" && has_setting initial-cluster-token "$TOKEN"; then IS_INSTALLED=true; fi
     # Behind NAT, a machine has none of the addresses, so only another member's is a proof.
     if ! is_here "$3"; then
         shift 3
@@ -47,15 +59,22 @@ begin() {
             ! is_here "${other#*=}" || fail "this is the machine of ${other%%=*}, not of $NAME. Nothing was changed"
         done
     fi
+    [ -d "$ETC" ] || install -d -m 755 "$ETC"
+    if has_log && $IS_INSTALLED; then
+        rm -f "$TICKET"
+    elif [ "$MAY_CREATE_UNTIL" != 0 ]; then
+        keep_ticket "$MAY_CREATE_UNTIL"
+    fi
+    { command -v quorate && getent group quorate; } >/dev/null || fail "install the quorate package on this machine first"
     if has_log && ! $IS_INSTALLED; then
         fail "this machine has the data of another member or cluster, under the name $(installed name), and nothing was" \
             "changed. If it is the right machine for $NAME, run these commands on it, and try again:
   systemctl stop quorate
   quorateutl member set-aside --config-file $CONFIG"
     fi
-    [ -d "$ETC" ] || install -d -m 755 "$ETC"
     STAGED=$(mktemp -d "$ETC/.unfinished-XXXXXX")
     trap 'rm -rf "$STAGED"' EXIT
+    trap 'exit 1' HUP INT PIPE TERM
 }
 
 # stage FILE TEXT
@@ -65,9 +84,13 @@ stage() {
     chmod 640 "$STAGED/$1"
 }
 
-# Once it has data, the member must never create a cluster again, even if it loses its disk while the others are down.
+# forbid_new_cluster FILE: the member must not create a cluster, even if it loses its disk while the others are down.
 forbid_new_cluster() {
-    if has_setting initial-cluster-state new; then sed -i '/^initial-cluster-state:/s/new/existing/' "$CONFIG"; fi
+    if ! grep -q '^[^#]*initial-cluster-state' "$1"; then
+        printf '\ninitial-cluster-state: existing\n' >>"$1"
+    elif ! has_setting initial-cluster-state existing "$1"; then
+        sed -i '/^[^#]*initial-cluster-state/s/\(:[^a-z]*\)new/\1existing/' "$1"
+    fi
 }
 
 # revoked FILE: prints the serial numbers on a revocation list.
@@ -79,6 +102,22 @@ keep_revocations() {
             fail "your setup is out of date: it would take back the revocation of the certificate $serial. Nothing was" \
                 "changed. Use the current setup. If that is lost, copy $LIST from this machine into" \
                 "the folder \"records\" of yours as $NAME.crl, run \"quorateutl setup renew $NAME\", and try again."
+    done
+}
+
+# Prints each certificate of its input as one line.
+certificates() { tr -d ' \r' | awk '/^-----BEGIN/ { text = ""; next } /^-----ENDCERT/ { print text } { text = text $0 }'; }
+
+# The setup's own certificates must not replace those of a CA that it does not know.
+keep_authorities() {
+    for file in ca.pem peer-ca.pem; do
+        if [ -z "$KNOWN_CAS" ] || [ ! -e "$ETC/$file" ]; then continue; fi
+        for ca in $(certificates <"$ETC/$file"); do
+            echo "$KNOWN_CAS" | certificates | grep -qxF "$ca" ||
+                fail "$ETC/$file has a CA that your setup does not know, and nothing was changed. Either the setup is out" \
+                    "of date, or the machine has your own certificates, which belong in the member's folder too. To stop" \
+                    "trusting that CA, move the file away and try again."
+        done
     done
 }
 
@@ -108,7 +147,7 @@ configure_list() {
 
 # Reports on the running process, which may be older than its configuration or its package.
 report_revocations() {
-    pid=$(systemctl show --property MainPID --value quorate) || pid=unknown
+    pid=$(main_pid)
     if [ "$pid" = 0 ]; then
         echo "$NAME is not running. It will reject the revoked certificates when it starts."
     elif grep -qsx crl:revocations /proc/"$pid"/task/*/comm; then
@@ -122,7 +161,7 @@ report_revocations() {
 renew() {
     rm "$STAGED/quorate.yaml"
     install_files
-    forbid_new_cluster
+    forbid_new_cluster "$CONFIG"
     if [ -z "$(revoked "$LIST")" ] || uses_list "$CONFIG"; then
         echo "Installed the certificates of $NAME. It uses them without a restart. $CONFIG was kept."
     else
@@ -130,22 +169,47 @@ renew() {
         configure_list
     fi
     [ -z "$(revoked "$LIST")" ] || report_revocations
+    if has_setting output stdout; then
+        echo "Warning: the journal drops audit records under load. In $CONFIG, set the audit output to" \
+            "$LOGS/audit.log, and restart the member."
+    fi
 }
 
 install_files() {
     sync "$STAGED"/*
     mv -f "$STAGED"/* "$ETC"
     sync "$ETC"
+    # The unit of version 0.5 does not create it.
+    [ -d "$LOGS" ] || install -d -m 750 -o quorate -g quorate "$LOGS"
 }
 
-start_new_cluster() {
-    systemctl restart --no-block quorate
+install_config() {
+    [ ! -e "$CONFIG" ] || cp -p "$CONFIG" "$CONFIG.previous"
+    sync "$DRAFT"
+    mv -f "$DRAFT" "$CONFIG"
+    sync "$ETC"
+    [ -z "$(revoked "$LIST")" ] || uses_list "$CONFIG" || configure_list
+    systemctl enable --quiet quorate
+}
+
+explain_no_data() {
+    echo "$NAME has no data and has not joined a cluster. It will not create one, because its cluster may exist already."
+    echo "If it has lost its data, follow \"Replace one member\" in membership.md, or emergency.md if most members have."
+    echo "If it has never run, it can join once the other members are running."
+    echo "Only if the whole cluster has never run, run this on the workstation, and repeat the installers:"
+    echo "  $ALLOW"
+}
+
+# await_log SECONDS
+await_log() {
     seconds=0
     until has_log; do
-        [ $((seconds += 1)) -le 60 ] || fail "$NAME has not started. Read its log with: journalctl -u quorate"
+        [ $((seconds += 1)) -le "$1" ] || return 1
         sleep 1
     done
-    forbid_new_cluster
+}
+
+report_start() {
     # The last member can serve within seconds, and the next command may need it.
     for seconds in 1 2 3 4 5; do
         if systemctl is-active --quiet quorate; then break; fi
@@ -154,27 +218,64 @@ start_new_cluster() {
     echo "Installed and started $NAME. It serves clients when most of the members are running."
 }
 
+start_new_cluster() {
+    deadline=$(sed 1q "$TICKET")
+    rm "$TICKET"
+    trap 'rm -rf "$STAGED"; forbid_new_cluster "$CONFIG"' EXIT
+    install_config
+    systemctl restart --no-block quorate
+    if ! await_log 60; then
+        # A member that is still running may yet create the cluster.
+        if [ "$(main_pid)" = 0 ] && systemctl stop quorate && ! has_log; then keep_ticket "$deadline"; fi
+        fail "$NAME has not started. Read its log with: journalctl -u quorate"
+    fi
+    forbid_new_cluster "$CONFIG"
+    report_start
+}
+
 finish() {
-    ! $IS_INSTALLED || keep_revocations
+    if has_setting initial-cluster-token "$TOKEN"; then
+        keep_revocations
+        keep_authorities
+    fi
+    IS_FOUNDER=true
+    if has_setting initial-cluster-state existing "$STAGED/quorate.yaml"; then
+        IS_FOUNDER=false
+        rm -f "$TICKET"
+    fi
     # A member that has lost its disk keeps its settings too.
-    if $IS_INSTALLED && { has_log || ! has_setting initial-cluster-state new; }; then
+    if $IS_INSTALLED && ! may_create; then
         if grep -qxF "$(grep '^initial-advertise-peer-urls:' "$STAGED/quorate.yaml")" "$CONFIG"; then
             renew
+            if $IS_FOUNDER && ! has_log && [ "$(main_pid)" = 0 ]; then explain_no_data; fi
             return
         fi
         ! has_log || fail "$NAME has another address on this machine, and nothing was changed. Is this the right machine?"
     fi
-    [ ! -e "$CONFIG" ] || cp -p "$CONFIG" "$CONFIG.previous"
     # Without data, it can only be waiting for a cluster.
     systemctl stop quorate
+    # The configuration comes last, so that the next attempt does not keep one that has failed the check.
+    DRAFT=$STAGED/.quorate.yaml
+    mv "$STAGED/quorate.yaml" "$DRAFT"
     install_files
-    [ -z "$(revoked "$LIST")" ] || uses_list "$CONFIG" || configure_list
-    report=$(quorate check --config-file "$CONFIG" 2>&1) || fail "$NAME cannot start. Correct its files on the workstation, and try again:
+    report=$(quorate check --config-file "$DRAFT" 2>&1) || fail "$NAME cannot start. Correct its files on the workstation, and try again:
 $report"
-    systemctl enable --quiet quorate
-    if has_setting initial-cluster-state new; then
+    if may_create; then
         start_new_cluster
-    else
+        return
+    fi
+    forbid_new_cluster "$DRAFT"
+    install_config
+    if ! $IS_FOUNDER; then
         echo "Installed $NAME. Add it to the cluster or restore its data, and then run: systemctl start quorate"
+        return
+    fi
+    # It can still join if it has never run, or with automatic replacement. systemd repeats the attempt.
+    systemctl restart --no-block quorate
+    if await_log 10; then
+        report_start
+    else
+        echo "Installed $NAME, which keeps trying to join its cluster."
+        explain_no_data
     fi
 }

@@ -4,7 +4,7 @@
 //! DIR/ca/              the two certificate authorities, which never leave the workstation
 //! DIR/members/NAME/    the contents of /etc/quorate on that machine
 //! DIR/clients/NAME/    a client's certificate, and the environment for quoratectl
-//! DIR/records/         all certificates that were ever issued, and the list of those that are revoked
+//! DIR/records/         all issued certificates, the revocation list, and the permission to create the cluster
 //! ```
 //!
 //! A member or a client is forgotten by deleting its folder. Its certificates stay on record.
@@ -17,14 +17,18 @@
 //! | `folder` | reads and writes the directory |
 //! | `records`, `revocations` | remember issued and revoked certificates |
 //! | `update` | writes new certificates together with their records |
+//! | `provenance` | protects certificates that the setup has not issued |
+//! | `founding` | decides which installers may create the cluster; no I/O |
 //! | `renew` | renews and revokes |
 //! | `installer` | packs a member's folder into a shell script |
 
 mod authority;
 pub(crate) mod cli;
 mod folder;
+mod founding;
 mod installer;
 mod names;
+mod provenance;
 mod records;
 mod renew;
 mod revocations;
@@ -39,6 +43,7 @@ use authority::{Authorities, Files, Validity};
 use cli::{Command, Setup};
 use ctl::{Failure, write_out};
 use folder::{CLIENTS, Folder, MEMBERS, RECORDS};
+use founding::{PERMIT, Permit};
 use names::Machine;
 use records::Records;
 use revocations::{LIST, Revocations};
@@ -52,23 +57,33 @@ pub(crate) fn run(flags: &Setup) -> Result {
     if matches!(flags.command, Command::Installer(_)) {
         installer::protect_output()?;
     }
-    write_out(execute(flags, (source::now_ms() / 1000) as i64)?.as_bytes())
+    match execute(flags, (source::now_ms() / 1000) as i64)? {
+        Output::Text(text) => write_out(text.as_bytes()),
+        Output::Script(script) => script.deliver(),
+    }
 }
 
-/// Returns the text to print.
-fn execute(flags: &Setup, now_secs: i64) -> Result<String> {
+enum Output {
+    Text(String),
+    Script(installer::Script),
+}
+
+fn execute(flags: &Setup, now_secs: i64) -> Result<Output> {
     let validity = |lifetime: &cli::Lifetime| Validity {
         now_secs,
         days: lifetime.days,
     };
     let dir = &flags.dir;
-    match &flags.command {
+    let text = match &flags.command {
         Command::Cluster(new) => cluster(dir, new, validity(&new.lifetime)),
         Command::Member(new) => member(&Folder::open(dir)?, new, validity(&new.lifetime)),
         Command::Client(new) => client(&Folder::open(dir)?, new, validity(&new.lifetime)),
         Command::Renew(some) => renew::run(&Folder::open(dir)?, some, validity(&some.lifetime)),
-        Command::Installer(one) => installer::script(&Folder::open(dir)?, &one.args, now_secs),
-    }
+        Command::Installer(one) => {
+            return installer::script(Folder::open(dir)?, &one.args, now_secs).map(Output::Script);
+        }
+    };
+    text.map(Output::Text)
 }
 
 fn cluster(dir: &Path, flags: &cli::Cluster, validity: Validity) -> Result<String> {
@@ -93,7 +108,9 @@ fn cluster(dir: &Path, flags: &cli::Cluster, validity: Validity) -> Result<Strin
         records.add(&files);
         folders.push((Path::new(CLIENTS).join(name), files));
     }
-    folders.push((RECORDS.into(), [records.files(), vec![list]].concat()));
+    records.add_authorities(&authorities);
+    let permit = (PERMIT.to_owned(), Permit::new(validity.now_secs).text());
+    folders.push((RECORDS.into(), [records.files(), vec![list, permit]].concat()));
     folder::create(dir, &folders)?;
 
     let mut text = format!(
@@ -163,7 +180,7 @@ fn member(folder: &Folder, flags: &cli::Member, validity: Validity) -> Result<St
         let environment = texts::with_endpoints(&folder.read(CLIENTS, &name, ENVIRONMENT)?, &endpoints);
         update.add(CLIENTS, &name, vec![(ENVIRONMENT.to_owned(), environment)]);
     }
-    update.commit(validity.now_secs)?;
+    let warnings = update.commit(validity)?;
 
     let mut text = String::new();
     for machine in &machines {
@@ -180,7 +197,7 @@ fn member(folder: &Folder, flags: &cli::Member, validity: Validity) -> Result<St
             machine.address()
         );
     }
-    Ok(text + &format!("Then give your clients the new endpoints: {endpoints}\n"))
+    Ok(text + &format!("Then give your clients the new endpoints: {endpoints}\n{warnings}"))
 }
 
 fn client(folder: &Folder, flags: &cli::Client, validity: Validity) -> Result<String> {
@@ -222,8 +239,7 @@ fn client(folder: &Folder, flags: &cli::Client, validity: Validity) -> Result<St
             "\nWarning: an earlier certificate of {name} is still valid. To revoke it, run `setup renew {name} --revoke`.\n"
         );
     }
-    update.commit(validity.now_secs)?;
-    Ok(text)
+    Ok(text + &update.commit(validity)?)
 }
 
 fn client_files(

@@ -36,6 +36,6 @@ peer-transport-security:
 auto-compaction-retention: 1h
 # Writes fail when the store reaches this size.
 quota-backend-bytes: 8GiB
-# Log all requests except reads to the journal.
+# Log all requests except reads. The rotated files take up to 1.2 GB. The journal would drop records under load.
 audit:
-  output: stdout
+  output: /var/log/quorate/audit.log

@@ -9,12 +9,15 @@ use x509::Certificate;
 pub(super) const ISSUED: &str = "issued.pem";
 /// Version 0.5 keeps no records, so a certificate that it has issued may have predecessors that nobody knows.
 const FOUND: &str = "found.pem";
+pub(super) const AUTHORITIES: &str = "authorities.pem";
 
 #[derive(Default)]
 pub(super) struct Records {
     issued: Vec<PemCertificate>,
     /// Those that were in a folder without having been recorded.
     found: Vec<PemCertificate>,
+    /// The CAs that the setup has given to its folders, and may therefore remove from them.
+    authorities: Vec<PemCertificate>,
 }
 
 impl Records {
@@ -24,13 +27,15 @@ impl Records {
         let mut records = Records {
             issued: read(ISSUED)?,
             found: read(FOUND)?,
+            authorities: read(AUTHORITIES)?,
         };
+        records.add_authorities(authorities);
         for pair in folder.pairs()? {
             // One damaged folder must not keep the others from being renewed.
             let own = folder.certificates(&pair.certificate()).unwrap_or_default();
             if let Some(own) = own.into_iter().next()
+                && !records.has(&own.certificate)
                 && authorities.has_issued(&own.certificate)
-                && !records.all().any(|known| *known == own.certificate)
             {
                 records.found.push(own);
             }
@@ -48,6 +53,32 @@ impl Records {
             self.issued
                 .extend(authority::parse_all(text).into_iter().flatten());
         }
+    }
+
+    pub(super) fn add_authorities(&mut self, authorities: &Authorities) {
+        for ca in authorities
+            .clients
+            .trusted
+            .iter()
+            .chain(&authorities.peers.trusted)
+        {
+            if !self
+                .authorities
+                .iter()
+                .any(|known| known.certificate == ca.certificate)
+            {
+                self.authorities.push(ca.clone());
+            }
+        }
+    }
+
+    pub(super) fn has_authority(&self, ca: &Certificate) -> bool {
+        let mut known = self.authorities.iter();
+        known.any(|known| known.certificate.public_key() == ca.public_key())
+    }
+
+    pub(super) fn has(&self, certificate: &Certificate) -> bool {
+        self.all().any(|known| known == certificate)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Certificate> {
@@ -73,9 +104,13 @@ impl Records {
             (!all.is_empty()).then(|| (name.to_owned(), text))
         };
         Files::from_iter(
-            [file(ISSUED, &self.issued), file(FOUND, &self.found)]
-                .into_iter()
-                .flatten(),
+            [
+                file(ISSUED, &self.issued),
+                file(FOUND, &self.found),
+                file(AUTHORITIES, &self.authorities),
+            ]
+            .into_iter()
+            .flatten(),
         )
     }
 }

@@ -81,8 +81,7 @@ pub(super) fn run(folder: &Folder, flags: &cli::Renew, validity: Validity) -> Re
     if flags.revoke {
         text += &limits(folder, &update, wanted);
     }
-    update.commit(validity.now_secs)?;
-    Ok(text)
+    Ok(text + &update.commit(validity)?)
 }
 
 /// Puts all certificates of these names on the list, and makes the members' configuration files use it.
@@ -111,14 +110,14 @@ fn limits(folder: &Folder, update: &Update<'_>, names: &[String]) -> String {
     if update.records.may_be_incomplete(&update.authorities) {
         text += &format!(
             "\nWarning: version 0.5 kept no record of certificates. Any that it renewed or replaced, or whose folder was \
-             deleted at that time, are NOT revoked. {}. Otherwise, replace the CAs as tls.md describes.\n",
+             deleted at that time, are NOT revoked. {}. Otherwise, follow \"Replace the CAs\" in tls.md.\n",
             how_to_record(folder)
         );
     }
     let mut revoked = names.iter().flat_map(|name| update.records.of(name));
     if revoked.any(|certificate| !authority::hosts(certificate).is_empty()) {
         text += "\nWarning: clients don't read the list. Whoever has a member's old key and can intercept their traffic can \
-                 pose as that member until the certificate expires. To prevent that, replace the CAs as tls.md describes.\n";
+                 pose as that member until the certificate expires. To prevent that, follow \"Replace the CAs\" in tls.md.\n";
     }
     text
 }

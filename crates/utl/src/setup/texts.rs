@@ -127,6 +127,11 @@ pub(super) fn with_revocations(config: &str) -> Result<String, String> {
     Ok(changed)
 }
 
+/// Returns whether a member is configured to join an existing cluster.
+pub(super) fn joins(config: &str) -> bool {
+    setting(config, "initial-cluster-state").is_ok_and(|state| state.as_deref() == Some("existing"))
+}
+
 /// Returns the value of a setting at the top level.
 pub(super) fn setting(config: &str, key: &str) -> Result<Option<String>, String> {
     let all: serde_yaml::Mapping = serde_yaml::from_str(config).map_err(|error| error.to_string())?;

@@ -1,12 +1,12 @@
 //! The way from new certificates to the disk, for all commands that extend a setup. Nothing is written before everything
-//! has been read and issued.
+//! has been read, issued and checked.
 
-use super::authority::{Authorities, Files};
+use super::authority::{Authorities, Files, Validity};
 use super::folder::{Folder, MEMBERS, RECORDS};
+use super::provenance::{Changes, Check};
 use super::records::Records;
 use super::revocations::{LIST, Revocations};
 use crate::Result;
-use std::collections::BTreeMap;
 
 pub(super) struct Update<'a> {
     folder: &'a Folder,
@@ -14,8 +14,7 @@ pub(super) struct Update<'a> {
     /// Without the certificates of this update.
     pub records: Records,
     pub revocations: Revocations,
-    /// By group and name.
-    folders: BTreeMap<(&'static str, String), Files>,
+    folders: Changes,
 }
 
 impl Update<'_> {
@@ -26,7 +25,7 @@ impl Update<'_> {
             records: Records::load(folder, &authorities)?,
             revocations: Revocations::load(folder)?,
             authorities,
-            folders: BTreeMap::new(),
+            folders: Changes::new(),
         })
     }
 
@@ -36,7 +35,16 @@ impl Update<'_> {
         entry.or_default().extend(files);
     }
 
-    pub(super) fn commit(mut self, now_secs: i64) -> Result {
+    /// Returns warnings, for the end of the command's output.
+    pub(super) fn commit(mut self, validity: Validity) -> Result<String> {
+        let now_secs = validity.now_secs;
+        let check = Check {
+            folder: self.folder,
+            authorities: &self.authorities,
+            records: &self.records,
+            now_secs,
+        };
+        check.run(&self.folders)?;
         let list = self
             .revocations
             .text(&self.authorities, &self.records, now_secs)?;
@@ -56,6 +64,6 @@ impl Update<'_> {
         for ((group, name), files) in &self.folders {
             self.folder.write(group, name, files)?;
         }
-        Ok(())
+        Ok(self.authorities.expiry_warning(validity).unwrap_or_default())
     }
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Machines with the package installed. Each has its own network, /etc and /var/lib, and a stand-in for systemd that runs the
+# Machines with the package installed. Each has its own network, /etc, /var/lib and /var/log, and a stand-in for systemd that runs the
 # member as the user quorate. This shell is the workstation.
 MACHINE=workstation
 mkdir $MACHINE
@@ -32,7 +32,7 @@ chmod +x systemctl
 # boot NUMBER: creates the machine 10.0.0.NUMBER.
 boot() {
     local home=$WORK/10.0.0.$1 pid program
-    mkdir -p "$home"/{lib/quorate,lib/bin,etc/quorate}
+    mkdir -p "$home"/{lib/quorate,lib/bin,log,etc/quorate}
     cp "$REPOSITORY/config/package/quorate.yaml" "$home/etc/quorate"
     cp -a /etc/{alternatives,ld.so.cache,nsswitch.conf} "$home/etc" 2>/dev/null || true
     printf '%s\n' root:x:0:0::/:/bin/sh quorate:x:4711:4711::/:/bin/false >"$home/etc/passwd"
@@ -53,7 +53,7 @@ boot() {
         touch "$home/lib/bin/$program"
         nsenter --target $pid --mount mount --bind "$(realpath "bin/$program")" "$home/lib/bin/$program"
     done
-    nsenter --target $pid --mount sh -c "mount --rbind $home/lib /var/lib && mount --bind $home/etc /etc"
+    nsenter --target $pid --mount sh -c "mount --rbind $home/lib /var/lib && mount --bind $home/log /var/log && mount --bind $home/etc /etc"
 }
 
 # ssh root@ADDRESS COMMAND …

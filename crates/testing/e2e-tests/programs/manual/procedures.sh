@@ -23,7 +23,7 @@ set -E
 # Prints a text of the manual with the paths of this machine, and the values of the test.
 localize() {
     local text=$1 name
-    for name in /etc/quorate /etc/cron.d /var/lib /var/backups /usr/local/bin; do
+    for name in /etc/quorate /etc/cron.d /var/lib /var/log /var/backups /usr/local/bin; do
         text=${text//$name/$WORK/$MACHINE$name}
     done
     for name in "${!VALUES[@]}"; do text=${text//"$name"/${VALUES[$name]}}; done

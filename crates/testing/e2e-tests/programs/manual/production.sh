@@ -34,13 +34,15 @@ run 'quorateutl setup cluster'
 await ssh root@10.0.0.2 systemctl is-active quorate
 refused 'data of another member' install node2 2
 ssh root@10.0.0.2 "$(grep '^  ' printed)"
-refused 'the machine of node3' install node1 3
+# A failed login does not use up the permission to create the cluster either.
+quorateutl setup installer node1 --dir "$SETUP" | (sleep 0.5) || true
 # The operator has chosen another disk for one member.
 command install -d -o 4711 10.0.0.3/lib/disk
 sed -i '/^data-dir:/c data-dir: /var/lib/disk/data' "$SETUP/members/node3/quorate.yaml"
 run 'quorateutl setup installer node1'
 run 'quorateutl setup installer node2'
 run 'quorateutl setup installer node3'
+refused 'the machine of node3' install node1 3
 run '. quorate-setup/clients/root/env'
 await quoratectl endpoint health
 run 'quoratectl user add root'
@@ -52,6 +54,7 @@ run 'quoratectl put'
 
 refused 'permission denied' quoratectl put shopping/open yes
 [ "$(cat 10.0.0.[123]/etc/quorate/quorate.yaml | grep -c '^initial-cluster-state: existing')" = 3 ]
+await grep -q AuthEnable 10.0.0.[123]/log/quorate/audit.log
 # Python 3.13 verifies as strictly.
 openssl verify -x509_strict -purpose sslserver -CAfile "$ETCDCTL_CACERT" "$SETUP/members/node1/server.pem"
 get() { curl --noproxy '*' --fail --silent --show-error "$@"; }
@@ -95,13 +98,18 @@ as root
 await quoratectl endpoint health
 
 # Renew the certificates. Each put makes a new connection, and none may fail.
-(
+write_until_renewed() {
+    local count=0
     trap - ERR
-    cp -r "$SETUP/clients/shop" old-shop && . old-shop/env
-    count=0
-    until [ -e renewed ]; do quoratectl put shop/counter "$((count += 1))" >/dev/null || exit 1; done
+    until [ -e renewed ]; do
+        (. "$(realpath "$1")/env" && quoratectl put shop/counter "$((count + 1))" >/dev/null) || return 1
+        count=$((count + 1))
+        sleep 0.1
+    done
     echo "$count" >last-count
-) &
+}
+cp -r "$SETUP/clients/shop" old-shop
+write_until_renewed old-shop &
 WRITER=$!
 await eval 'quoratectl get shop/counter | grep .'
 OLD=$(served 10.0.0.1:2379)
@@ -149,6 +157,35 @@ await grep -q 'certificate was revoked.*"node2"' 10.0.0.1/journal
 refused revoked get --insecure --cert old-node2/peer.pem --key old-node2/peer.key https://10.0.0.1:2380/version
 await quoratectl endpoint health
 
+# Replace the CAs, while an application connects for each write. It gets its files after the members.
+cp -r "$SETUP/clients/shop" application
+ln -s application current
+rm renewed
+write_until_renewed current &
+WRITER=$!
+# renew_all ROUND
+renew_all() {
+    (cd workstation && quorateutl setup renew) >printed
+    follow_printed
+    cp -r "$SETUP/clients/shop" "application$1"
+    ln -sfn "application$1" current
+    await eval 'quoratectl get shop/counter | grep .'
+}
+run 'quorateutl setup cluster --dir next-ca'
+run 'cat next-ca'
+renew_all 1
+run 'cp next-ca/ca/*.key'
+renew_all 2
+run 'cp next-ca/ca/*.pem'
+cp -r "$SETUP" before-the-end
+renew_all 3
+touch renewed
+wait $WRITER
+(. application1/env && refused UnknownCA quoratectl --command-timeout 1s get shop/counter)
+cp outdated/members/node1/*ca.pem before-the-end/members/node1
+rm before-the-end/records/authorities.pem
+SETUP=$WORK/before-the-end refused 'does not know' install node1 1
+
 # Certificate errors
 STATUS=1 run ETCDCTL_ENDPOINTS=
 journalctl() { grep -v revoked "$WORK/10.0.0.1/journal"; }
@@ -166,6 +203,16 @@ ssh root@10.0.0.1 quorateutl member restore /var/lib/backup.db --config-file /et
 printed 'has left the cluster'
 for n in 2 4; do ssh root@10.0.0.$n "$(grep -e --plan printed)"; done
 for n in 1 2 4; do ssh root@10.0.0.$n systemctl start quorate; done
+await quoratectl endpoint health
+
+# A machine is reinstalled while the others are down. It must not create a cluster.
+for n in 1 2 4; do ssh root@10.0.0.$n systemctl stop quorate; done
+rm -r 10.0.0.2/etc/quorate 10.0.0.2/lib/quorate/*
+install node2 2 >printed
+printed 'will not create one'
+await grep -q 'no member with data responds' 10.0.0.2/journal
+for n in 1 4; do ssh root@10.0.0.$n systemctl start quorate; done
+export ETCDCTL_ENDPOINTS=https://10.0.0.1:2379
 
 check_clients() {
     await quoratectl endpoint health

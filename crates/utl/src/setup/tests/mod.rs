@@ -1,5 +1,6 @@
 //! Runs the commands on a real directory, and judges the files as members and clients would.
 
+mod provenance;
 mod revocation;
 
 use super::authority::{TrustBug, parse};
@@ -41,7 +42,10 @@ impl Workstation {
         let Tool::Setup(flags) = crate::cli::parse(words.collect()).map_err(message)?.0.command else {
             panic!("not a setup command");
         };
-        execute(&flags, now_secs).map_err(message)
+        Ok(match execute(&flags, now_secs).map_err(message)? {
+            Output::Text(text) => text,
+            Output::Script(script) => script.text,
+        })
     }
 
     fn read(&self, file: &str) -> String {
@@ -196,6 +200,30 @@ fn a_repeated_command_or_bad_input_changes_nothing() {
             .unwrap_err()
             .contains("does not match")
     );
+}
+
+#[test]
+fn only_the_first_installers_of_a_new_setup_may_create_the_cluster() {
+    let workstation = Workstation::with(THREE);
+    let may_create = |name: &str| {
+        let script = workstation.run(&format!("installer {name}")).unwrap();
+        !script.contains("\nMAY_CREATE_UNTIL=0\n")
+    };
+    let names = ["a", "a", "root", "a", "root", "007", "007"];
+    assert_eq!(
+        names.map(may_create),
+        [true, true, true, false, false, true, false]
+    );
+    // More members do not make the first three a minority.
+    workstation
+        .run("member d=10.0.0.4 e=10.0.0.5 f=10.0.0.6")
+        .unwrap();
+    assert_eq!(["a", "d"].map(may_create), [false, false]);
+    fs::write(workstation.path("records/new-cluster"), format!("{NOW}\n")).unwrap();
+    assert_eq!(["a", "d"].map(may_create), [true, false]);
+    workstation.downgrade();
+    workstation.run("renew").unwrap();
+    assert!(!may_create("a"));
 }
 
 #[test]
