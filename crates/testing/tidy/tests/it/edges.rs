@@ -480,6 +480,8 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     (
         "tokio",
         &[
+            // Only the traits of streams, to end those whose certificate is revoked.
+            "tls",
             "quorate-client",
             "tutorials",
             "startup",
