@@ -143,3 +143,15 @@ pub fn failure(error: restore::Error) -> Failure {
         _ => Failure::error(error),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: other users can read the restored store while a backup is verified.
+    #[test]
+    fn a_temporary_directory_is_private() {
+        let dir = temporary_dir(None).unwrap();
+        assert_eq!(dir.path().metadata().unwrap().permissions().mode() & 0o077, 0);
+    }
+}
