@@ -58,6 +58,9 @@ pub(crate) struct Member {
     /// Replace the files of an existing member whose machine is lost
     #[arg(long)]
     pub replace: bool,
+    /// Prepare a read replica, which does not vote
+    #[arg(long)]
+    pub replica: bool,
     #[command(flatten)]
     pub lifetime: Lifetime,
 }
@@ -111,6 +114,10 @@ pub(crate) const PAGES: &[Page] = &[
             (
                 "Prepare a fourth member",
                 "quorateutl setup member node4=10.0.0.4",
+            ),
+            (
+                "Prepare a read replica",
+                "quorateutl setup member b1=10.1.0.1 --replica",
             ),
             (
                 "Prepare a new machine for a lost member",

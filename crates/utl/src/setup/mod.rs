@@ -19,7 +19,7 @@
 //! | `update` | writes new certificates together with their records |
 //! | `provenance` | protects certificates that the setup has not issued |
 //! | `founding` | decides which installers may create the cluster; no I/O |
-//! | `renew` | renews and revokes |
+//! | `member`, `renew` | add members; renew and revoke certificates |
 //! | `installer` | packs a member's folder into a shell script |
 
 mod authority;
@@ -27,6 +27,7 @@ pub(crate) mod cli;
 mod folder;
 mod founding;
 mod installer;
+mod member;
 mod names;
 mod provenance;
 mod records;
@@ -44,7 +45,6 @@ use cli::{Command, Setup};
 use ctl::{Failure, write_out};
 use folder::{CLIENTS, Folder, MEMBERS, RECORDS};
 use founding::{PERMIT, Permit};
-use names::Machine;
 use records::Records;
 use revocations::{LIST, Revocations};
 use std::path::Path;
@@ -76,7 +76,7 @@ fn execute(flags: &Setup, now_secs: i64) -> Result<Output> {
     let dir = &flags.dir;
     let text = match &flags.command {
         Command::Cluster(new) => cluster(dir, new, validity(&new.lifetime)),
-        Command::Member(new) => member(&Folder::open(dir)?, new, validity(&new.lifetime)),
+        Command::Member(new) => member::run(&Folder::open(dir)?, new, validity(&new.lifetime)),
         Command::Client(new) => client(&Folder::open(dir)?, new, validity(&new.lifetime)),
         Command::Renew(some) => renew::run(&Folder::open(dir)?, some, validity(&some.lifetime)),
         Command::Installer(one) => {
@@ -132,72 +132,6 @@ fn cluster(dir: &Path, flags: &cli::Cluster, validity: Validity) -> Result<Strin
         text += &format!("  quoratectl user add {name} --no-password --prefix {name}/\n");
     }
     Ok(text)
-}
-
-fn member(folder: &Folder, flags: &cli::Member, validity: Validity) -> Result<String> {
-    let machines = names::machines(&flags.args)?;
-    let (mut update, configs) = (Update::begin(folder)?, folder.configs()?);
-    let mut peers = folder.peers()?;
-    for Machine { name, .. } in &machines {
-        match (peers.remove(name), flags.replace) {
-            (Some(_), false) => {
-                return Err(Failure::error(format!(
-                    "{name} is already a member. To give it a new machine, add --replace"
-                )));
-            }
-            (None, true) => return Err(Failure::error(format!("there is no member {name} to replace"))),
-            _ => {}
-        }
-    }
-    for (name, url) in texts::peers(&machines) {
-        if let Some((other, _)) = peers.iter().find(|(_, taken)| **taken == url) {
-            return Err(Failure::error(format!(
-                "{name} would have the address of {other}"
-            )));
-        }
-        peers.insert(name, url);
-    }
-
-    for machine in &machines {
-        // A copy, because the operator may have added settings that all members need.
-        let model = configs.get(&machine.name).or(configs.values().next());
-        let model =
-            model.ok_or_else(|| Failure::error("there is no member left to copy the settings from"))?;
-        let mut files = update
-            .authorities
-            .member(&machine.name, &machine.hosts, validity)?;
-        files.push((CONFIG.to_owned(), texts::joining(model, machine, &peers)?));
-        update.add(MEMBERS, &machine.name, files);
-    }
-    for (name, config) in &configs {
-        if machines.iter().all(|machine| machine.name != *name) {
-            let files = vec![(CONFIG.to_owned(), texts::with_peers(config, &peers)?)];
-            update.add(MEMBERS, name, files);
-        }
-    }
-    let endpoints = texts::endpoints(&peers);
-    for name in folder.names(CLIENTS)? {
-        let environment = texts::with_endpoints(&folder.read(CLIENTS, &name, ENVIRONMENT)?, &endpoints);
-        update.add(CLIENTS, &name, vec![(ENVIRONMENT.to_owned(), environment)]);
-    }
-    let warnings = update.commit(validity)?;
-
-    let mut text = String::new();
-    for machine in &machines {
-        let (name, url) = (&machine.name, &peers[&machine.name]);
-        text += &format!("Created {}. Next, run:\n", folder.path(MEMBERS, name).display());
-        text += &installer::command(folder.dir(), name, machine.address());
-        if flags.replace {
-            text += &format!("  quoratectl member remove {name}\n");
-        }
-        text += &format!(
-            "  quoratectl member add {name} --learner --peer-urls {url}\n  \
-             ssh root@{} systemctl start quorate\n  \
-             quoratectl member promote {name}\n\n",
-            machine.address()
-        );
-    }
-    Ok(text + &format!("Then give your clients the new endpoints: {endpoints}\n{warnings}"))
 }
 
 fn client(folder: &Folder, flags: &cli::Client, validity: Validity) -> Result<String> {

@@ -14,6 +14,7 @@ use std::path::Path;
 pub(super) const CONFIG: &str = "quorate.yaml";
 pub(super) const ENVIRONMENT: &str = "env";
 pub(super) const PEER_URL: &str = "initial-advertise-peer-urls";
+const QUOTA_COMMENT: &str = "# Writes fail when the store reaches this size.";
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 const METRICS_PORT: u16 = 2381;
@@ -76,13 +77,32 @@ pub(super) fn config(machine: &Machine, peers: &Peers, token: &str) -> String {
 }
 
 /// Returns the configuration of a member that joins later. Its other settings are those of `model`.
-pub(super) fn joining(model: &str, machine: &Machine, peers: &Peers) -> Result<String> {
+pub(super) fn joining(model: &str, machine: &Machine) -> Result<String> {
     let mut settings = own_settings(machine);
-    settings.extend([
-        initial_cluster(peers),
-        ("initial-cluster-state", "existing".to_owned()),
-    ]);
+    settings.push(("initial-cluster-state", "existing".to_owned()));
     checked(model, &settings)
+}
+
+pub(super) fn is_replica(config: &str) -> bool {
+    let all: serde_yaml::Value = serde_yaml::from_str(config).unwrap_or_default();
+    all.get("replica").and_then(serde_yaml::Value::as_bool) == Some(true)
+}
+
+/// Turns a configuration into that of a replica. Without a quota of its own, it follows that of the voters.
+pub(super) fn as_replica(config: &str) -> Result<String> {
+    let is_kept = |line: &&str| {
+        !["replica:", "quota-backend-bytes:", QUOTA_COMMENT]
+            .iter()
+            .any(|key| line.starts_with(key))
+    };
+    let mut changed = String::from_iter(config.lines().filter(is_kept).map(|line| format!("{line}\n")));
+    changed += "replica: true\n";
+    if !is_replica(&changed) {
+        return Err(Failure::error(format!(
+            "cannot add `replica: true`: each member's {CONFIG} must have its settings on separate lines"
+        )));
+    }
+    Ok(changed)
 }
 
 pub(super) fn with_peers(config: &str, peers: &Peers) -> Result<String> {

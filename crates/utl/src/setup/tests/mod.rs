@@ -226,6 +226,23 @@ fn only_the_first_installers_of_a_new_setup_may_create_the_cluster() {
     assert!(!may_create("a"));
 }
 
+/// Fault: a replica becomes a voter by the printed commands or by a restore, or a later member becomes a replica.
+#[test]
+fn a_replica_is_never_taken_for_a_voter() {
+    let workstation = Workstation::with("cluster n1=10.0.0.1");
+    for line in ["member b1=10.1.0.1 --replica", "member b1=10.1.0.2 --replace"] {
+        assert!(!workstation.run(line).unwrap().contains("promote"));
+    }
+    assert!(workstation.run("member n2=10.0.0.2").unwrap().contains("promote"));
+    for (name, is_replica) in [("b1", true), ("n1", false), ("n2", false)] {
+        let config = workstation.read(&format!("members/{name}/quorate.yaml"));
+        let found = ["\nreplica: true\n", "b1=https"].map(|text| config.contains(text));
+        assert_eq!(found, [is_replica; 2], "{config}");
+        assert_eq!(config.contains("quota-backend-bytes"), !is_replica);
+        assert!(config.contains("n1=https://10.0.0.1:2380,n2=https://10.0.0.2:2380"));
+    }
+}
+
 #[test]
 fn a_renewal_keeps_the_addresses_and_the_settings() {
     let workstation = Workstation::with(THREE);
