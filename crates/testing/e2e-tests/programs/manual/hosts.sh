@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Machines with the package installed. Each has its own network, /etc, /var/lib and /var/log, and a stand-in for systemd that runs the
+# Machines with the package installed. Each has its own network, /etc and /var, and a stand-in for systemd that runs the
 # member as the user quorate. This shell is the workstation.
 MACHINE=workstation
 mkdir $MACHINE
@@ -8,15 +8,24 @@ ip link add hub type bridge
 ip address add 10.0.0.100/24 dev hub
 ip link set hub up
 
-# The pages' paths are the real ones here.
-localize() { echo "$1"; }
+# The pages' paths are the real ones here. A machine is named after its address, and has none of the workstation's environment.
+localize() {
+    local text=$1 name
+    for name in "${!VALUES[@]}"; do text=${text//"$name"/${VALUES[$name]}}; done
+    if [ "$MACHINE" = workstation ]; then
+        echo "$text"
+    else
+        printf 'ssh root@%s %q\n' "$MACHINE" "$text"
+    fi
+}
 
 cat >systemctl <<'END'
 #!/bin/bash
 is_running() { kill -0 "$(cat /var/lib/pid)"; } 2>/dev/null
 case $1 in
-stop | restart) while is_running; do kill "$(cat /var/lib/pid)"; sleep 0.2; done ;;&
+stop | restart | disable) while is_running; do kill "$(cat /var/lib/pid)"; sleep 0.2; done ;;&
 start | restart)
+    ! is_running || exit 0
     (
         setpriv --reuid quorate --regid quorate --clear-groups quorate --config-file /etc/quorate/quorate.yaml &
         echo $! >/var/lib/pid
@@ -27,12 +36,30 @@ show) if is_running; then cat /var/lib/pid; else echo 0; fi ;;
 is-active) is_running && grep -q 'ready to serve' /var/lib/journal ;;
 esac
 END
-chmod +x systemctl
+cat >sudo <<'END'
+#!/bin/sh
+[ "$1" = -u ] || exec "$@"
+user=$2
+shift 2
+exec setpriv --reuid "$user" --regid "$user" --clear-groups "$@"
+END
+# Installs quorate_OLD_*.deb or quorate_NEW_*.deb, and restarts a running member as the package does.
+cat >apt <<'END'
+#!/bin/bash
+package=${*: -1}
+ln -sf "/var/packages/$(cut -d _ -f 2 <<<"$package")"/* /var/lib/bin
+[ "$(systemctl show)" = 0 ] || systemctl restart quorate
+END
+chmod +x systemctl sudo apt
+mkdir -p bucket
+chown 4711:4711 bucket
+# The directory with the programs that a machine has at first.
+OLD_PROGRAMS=bin
 
 # boot NUMBER: creates the machine 10.0.0.NUMBER.
 boot() {
     local home=$WORK/10.0.0.$1 pid program
-    mkdir -p "$home"/{lib/quorate,lib/bin,log,etc/quorate}
+    mkdir -p "$home"/{lib/quorate,lib/bin,log,etc/quorate,etc/cron.d,packages/OLD,packages/NEW,bucket,local,root}
     cp "$REPOSITORY/config/package/quorate.yaml" "$home/etc/quorate"
     cp -a /etc/{alternatives,ld.so.cache,nsswitch.conf} "$home/etc" 2>/dev/null || true
     printf '%s\n' root:x:0:0::/:/bin/sh quorate:x:4711:4711::/:/bin/false >"$home/etc/passwd"
@@ -40,7 +67,8 @@ boot() {
     printf '%s\n' root:x:0: quorate:x:4711: >"$home/etc/group"
     chown 4711:4711 "$home/lib/quorate"
     chmod 700 "$home/lib/quorate"
-    cp systemctl "$home/lib/bin"
+    cp systemctl sudo apt "$home/lib/bin"
+    touch "$home/lib/journal"
     ln -s lib/journal "$home/journal"
     unshare --net --mount sleep infinity &
     pid=$!
@@ -49,16 +77,20 @@ boot() {
     ip link add "port$1" master hub up type veth peer name eth0 netns $pid
     nsenter --target $pid --net sh -c "ip link set lo up && ip address add 10.0.0.$1/24 dev eth0 && ip link set eth0 up"
     # The user quorate may not be able to enter the build directory.
-    for program in quorate quorateutl; do
-        touch "$home/lib/bin/$program"
-        nsenter --target $pid --mount mount --bind "$(realpath "bin/$program")" "$home/lib/bin/$program"
+    for program in quorate quoratectl quorateutl; do
+        touch "$home"/packages/{OLD,NEW}/$program
+        nsenter --target $pid --mount sh -c "mount --bind $(realpath "$OLD_PROGRAMS/$program") $home/packages/OLD/$program &&
+            mount --bind $(realpath bin/$program) $home/packages/NEW/$program"
+        ln -s /var/packages/OLD/$program "$home/lib/bin"
     done
-    nsenter --target $pid --mount sh -c "mount --rbind $home/lib /var/lib && mount --bind $home/log /var/log && mount --bind $home/etc /etc"
+    nsenter --target $pid --mount sh -c "mount --bind $WORK/bucket $home/bucket && mount --bind $home/local /usr/local/bin &&
+        mount --bind $home/etc /etc && mount --rbind $home /var"
 }
 
 # ssh root@ADDRESS COMMAND …
 ssh() {
-    nsenter --target "$(cat "$WORK/${1#root@}/pid")" --net --mount env -i PATH=/var/lib/bin:/usr/bin:/bin:/usr/sbin sh -c "${*:2}"
+    nsenter --target "$(cat "$WORK/${1#root@}/pid")" --net --mount env -i PATH=/var/lib/bin:/usr/bin:/bin:/usr/sbin \
+        sh -c "cd /var/root && ${*:2}"
 }
 
 journalctl() { cat "$WORK/10.0.0.1/journal"; }

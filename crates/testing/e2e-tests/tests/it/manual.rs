@@ -376,7 +376,43 @@ fn replica_page() -> Vec<String> {
 #[test]
 fn a_secure_cluster_is_set_up_renewed_and_restored_on_three_hosts() {
     let pages = read("docs/production.md") + &read("docs/tls.md");
-    rehearse_with(&["common", "procedures", "hosts", "production"], &pages);
+    rehearse_with(
+        &["common", "procedures", "hosts", "workstation", "production"],
+        &pages,
+    );
+}
+
+/// `scripts/soak` runs more of them, on a cluster that the last release has set up.
+#[prerequisites::needs(namespaces, "setpriv", "jq")]
+#[test]
+fn the_procedures_work_one_after_the_other_on_three_hosts() {
+    let is_full = std::env::var_os("QUORATE_FULL").is_some_and(|value| !value.is_empty());
+    let membership = if is_full {
+        "Add a member"
+    } else {
+        "Replace one member"
+    };
+    let sections = [
+        ("upgrades", "1. Prepare", "Store formats"),
+        ("audit", "Enable audit logging", "Choose which requests to log"),
+        ("backup", "Continuous backup", "Encrypt the backup"),
+        ("replicas", "Add a replica", "Replication lag"),
+        ("membership", membership, "Automatic replacement"),
+        ("storage-engines", "Change the engine", "In containers"),
+        ("tls", "Renew a certificate", "Replace the CAs"),
+        ("backup", "Check the backup", "Point-in-time recovery"),
+        ("backup", "Scheduled snapshots", "Copy a data directory"),
+        (
+            "emergency",
+            "Restore the whole cluster",
+            "Continue from one member",
+        ),
+    ];
+    let text = sections.map(|(page, first, next)| parts(page, &[first, next]).swap_remove(1));
+    rehearse_with(
+        &["common", "procedures", "hosts", "workstation", "operations"],
+        &text.concat(),
+    );
 }
 
 #[prerequisites::needs(namespaces, "openssl")]
