@@ -5,17 +5,22 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::Path;
 
-/// The permissions of users who are neither the owner nor in the group. A file with keys and values never has any.
+/// The permissions of users who are neither the owner nor in the group. A snapshot never has any.
 const OTHERS: u32 = 0o007;
 
 /// Returns whether everyone has access to a file.
-pub(crate) fn is_public(metadata: &Metadata) -> bool {
+fn is_public(metadata: &Metadata) -> bool {
     metadata.mode() & OTHERS != 0
 }
 
-/// Gives `new` the owner and the group of the file at `old`, if there is one, and their permissions. After an error,
+/// Gives `new` the owner, the group and the permissions of the file at `old`, if there is one. After an error,
 /// `new` is as private as it was.
 pub(crate) fn copy_access(old: &Path, new: &File) -> io::Result<()> {
+    copy_access_except(old, new, 0)
+}
+
+/// Like [`copy_access`], without the permission bits in `denied`.
+fn copy_access_except(old: &Path, new: &File, denied: u32) -> io::Result<()> {
     let Some(metadata) = old.metadata().ok().filter(|metadata| metadata.is_file()) else {
         return Ok(());
     };
@@ -26,9 +31,10 @@ pub(crate) fn copy_access(old: &Path, new: &File) -> io::Result<()> {
     }
     #[cfg(target_os = "linux")]
     copy_acl(old, new)?;
-    new.set_permissions(PermissionsExt::from_mode(metadata.mode() & 0o777 & !OTHERS))
+    new.set_permissions(PermissionsExt::from_mode(metadata.mode() & !denied))
 }
 
+/// Copies the ACL, without any permissions for other users.
 #[cfg(target_os = "linux")]
 fn copy_acl(old: &Path, new: &File) -> io::Result<()> {
     use rustix::fs::{XattrFlags, fremovexattr, fsetxattr, getxattr};
@@ -66,7 +72,9 @@ pub fn inherit_access(old: &Path, new: &File) {
             old.display()
         );
     }
-    let Err(error) = copy_access(old, new) else { return };
+    let Err(error) = copy_access_except(old, new, OTHERS) else {
+        return;
+    };
     print_error!(
         "Warning: cannot keep the owner of {}; check who can read it: {error}",
         old.display()

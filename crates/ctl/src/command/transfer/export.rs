@@ -3,7 +3,7 @@
 use super::session::{self, Session, failure, history_failure, keys};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use crate::file_access::{copy_access, is_public};
+use crate::file_access::copy_access;
 use crate::go;
 use crate::grammar::parse_int;
 use crate::manual::Page;
@@ -121,8 +121,7 @@ fn export(session: &mut Session, flags: &Flags, prefix: &Bytes, out: &mut dyn Wr
     Ok(summary)
 }
 
-/// Replaces a file only when its new contents are complete. A new file is readable only by its owner, and none by
-/// everyone.
+/// Replaces a file only when its new contents are complete. A new file is readable only by its owner.
 fn replace(path: &Path, write: &mut dyn FnMut(&mut dyn Write) -> Result<String>) -> Result<String> {
     let failed = |error: io::Error| Failure::io(format!("{}: {}", path.display(), go::io_error(&error)));
     let old = path.metadata().ok();
@@ -140,9 +139,7 @@ fn replace(path: &Path, write: &mut dyn FnMut(&mut dyn Write) -> Result<String>)
         .tempfile_in(dir)
         .map_err(failed)?;
     let summary = write(&mut file)?;
-    if old.as_ref().is_some_and(is_public) {
-        crate::inherit_access(&target, file.as_file());
-    } else if copy_access(&target, file.as_file()).is_err() {
+    if copy_access(&target, file.as_file()).is_err() {
         // Only root can give a file away. Writing into the old one keeps its readers too, and `import` notices a cut.
         match File::create(&target) {
             Ok(mut old) => {

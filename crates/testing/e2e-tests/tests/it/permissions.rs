@@ -54,8 +54,8 @@ async fn the_tools_write_nothing_that_everyone_can_read() {
     };
     run(&format!(
         "export ETCDCTL_ENDPOINTS={}
-        touch old.db new.db.part old.json
-        for name in old new; do $CTL snapshot save $name.db; $CTL export secret -o $name.json; done
+        touch old.db new.db.part
+        for name in old new; do $CTL snapshot save $name.db; done; $CTL export secret -o new.json
         mkdir restored; $UTL snapshot restore new.db --data-dir restored
         $UTL setup cluster a=127.0.0.1; $UTL setup renew; $UTL setup installer a >installer.sh",
         cluster.members[0].endpoint()
