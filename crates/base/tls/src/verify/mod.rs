@@ -94,6 +94,12 @@ fn warn_once(flaw: String) {
             flaw,
             "accepted a certificate that etcd and Go clients reject; replace it"
         );
+        if logged.len() == REMEMBERED_MAX {
+            tracing::warn!(
+                flaws = REMEMBERED_MAX,
+                "too many flawed certificates; further ones are accepted without a warning"
+            );
+        }
     }
 }
 
