@@ -1,12 +1,12 @@
 //! Metrics of the process.
 
 mod go_runtime;
+mod process;
 mod scraped;
 
 use config::Config;
 use config::feature::{GATES, Stage};
 use prometheus::core::{Collector, Desc};
-use prometheus::process_collector::ProcessCollector;
 use prometheus::proto::MetricFamily;
 use prometheus::{Gauge, IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
 use rustix::process::{Resource, getrlimit};
@@ -16,7 +16,7 @@ use std::sync::{Mutex, PoisonError};
 /// Creates a registry with the metrics of any process.
 pub fn process_registry() -> prometheus::Result<Registry> {
     let registry = Registry::new();
-    registry.register(Box::new(ProcessCollector::for_self()))?;
+    registry.register(Box::new(process::Process::new()))?;
     registry.register(Box::new(Descriptors::new()?))?;
     registry.register(Box::new(Network::new()?))?;
     let address_space = Gauge::new("process_virtual_memory_max_bytes", "Limit of the virtual memory.")?;
