@@ -239,11 +239,9 @@ impl Context {
                 "failed to fetch endpoints from etcd cluster member list: {error}"
             ))
         })?;
-        Ok(members
-            .members
-            .into_iter()
-            .flat_map(|member| member.client_urls)
-            .collect())
+        let urls = Vec::from_iter(members.members.into_iter().flat_map(|member| member.client_urls));
+        crate::advertised::warn_if_unresolvable(&urls).await;
+        Ok(urls)
     }
 
     /// Returns the options for further connections.

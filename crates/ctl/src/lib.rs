@@ -6,6 +6,7 @@
 #[macro_use]
 mod output;
 
+mod advertised;
 mod advice;
 mod blocking;
 mod cli;
