@@ -4,6 +4,10 @@ use super::conflict::Conflict;
 use super::profile::Profile;
 use crate::files::Layout;
 
+/// How to replace a member. Without the flag, the first member of a cluster would found a second one from its old settings.
+pub(crate) const REJOIN: &str = "run `quorateutl member set-aside`, remove the member from the cluster and add it again, and \
+     start it with --initial-cluster-state=existing";
+
 /// Returns the command that keeps the history of this member.
 pub(crate) fn keep_command(layout: &Layout) -> String {
     format!("`quorateutl split-brain keep --data-dir {}`", layout.shell_word())
@@ -18,8 +22,7 @@ impl Conflict {
             keep_command(layout)
         );
         let choice = format!(
-            "Its data is unchanged. To keep the other data, run `quorateutl member set-aside`, and add the member to that \
-             cluster again. To keep this data instead, {keep}"
+            "Its data is unchanged. To keep the other data, {REJOIN}. To keep this data instead, {keep}"
         );
         match self {
             Conflict::Removed => "the member has been permanently removed from the cluster".to_owned(),
@@ -41,7 +44,7 @@ impl Conflict {
             {
                 format!(
                     "member {member:x} has already been bootstrapped in the cluster at {}: its data directory {dir} is \
-                     lost or wrong; mount the right one, or empty it, remove the member from the cluster and add it again",
+                     lost or wrong; mount the right one, or {REJOIN}",
                     urls.join(", ")
                 )
             }
@@ -49,8 +52,8 @@ impl Conflict {
                 "this member has diverged: the data directory {dir} belongs to another founding of this cluster than the \
                  members at {}, or has other writes. They were started empty, restored, rolled back or forced to a new \
                  cluster, or this directory was. Its data is unchanged. If it is the right data, stop those members and \
-                 start them on their previous directories, or start this one with --force-new-cluster. Otherwise run \
-                 `quorateutl member set-aside`, remove the member from the cluster and add it again",
+                 start them on their previous directories, or start this one with --force-new-cluster. Otherwise \
+                 {REJOIN}",
                 urls.join(", ")
             ),
             Conflict::Replaced(urls) => format!(

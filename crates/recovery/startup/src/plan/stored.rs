@@ -3,7 +3,7 @@
 use super::{Entry, Facts, Step, Stored};
 use crate::Refusal;
 use crate::history::promotion::can_follow;
-use crate::history::{Conflict, Profile, judge, keep_command, overlap, refuses_force};
+use crate::history::{Conflict, Profile, REJOIN, judge, keep_command, overlap, refuses_force};
 use crate::{Answer, Settings};
 use membership::Member;
 
@@ -107,7 +107,7 @@ fn force(settings: &Settings, own: &Profile, responses: &[(&String, &Profile)]) 
             Refusal::SecondForce,
             format!(
                 "the member at {url} was already forced to a new cluster, and --force-new-cluster belongs on one member only. \
-             The data here is unchanged. Run `quorateutl member set-aside` and add this member to that cluster, or stop that cluster first"
+             The data here is unchanged. Stop that cluster first, or join it: {REJOIN}"
             ),
         ),
         None => Step::Run(Entry::Force),
@@ -133,9 +133,8 @@ fn after_yielding(
         return None;
     }
     let text = format!(
-        "this member has yielded to another history at {}. To keep the other data, run `quorateutl member set-aside`, and add \
-         the member to that cluster again. To keep this data instead, run {} and start again, which stops the \
-         other side",
+        "this member has yielded to another history at {}. To keep the other data, {REJOIN}. To keep this data \
+         instead, run {} and start again, which stops the other side",
         urls.join(", "),
         keep_command(&settings.layout())
     );

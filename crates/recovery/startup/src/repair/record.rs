@@ -2,6 +2,7 @@
 
 use crate::files::json;
 use crate::files::layout::{FETCHED, Layout, store_number};
+use crate::history::REJOIN;
 use crate::repair::error::At;
 use crate::repair::{Damage, Error, Phase, Result};
 use serde::{Deserialize, Serialize};
@@ -52,8 +53,7 @@ impl Record {
             return Ok(None);
         }
         Err(Error::Local(format!(
-            "{} is unreadable ({error}), and a repair was interrupted; remove this member from the cluster and add it \
-             again with an empty data directory",
+            "{} is unreadable ({error}), and a repair was interrupted; {REJOIN}",
             path.display()
         )))
     }

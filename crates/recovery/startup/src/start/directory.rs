@@ -7,7 +7,8 @@ use crate::files::error::{At, fail, unreadable_log};
 use crate::files::{Disk, Error, Layout, Result};
 use crate::founding::{self, FoundingId, Record, Stage, Start};
 use crate::history::{
-    Descent, History, Kept, Origin, Profile, Promotion, Superseded, load, load_hints, overlap, unnamed,
+    Descent, History, Kept, Origin, Profile, Promotion, REJOIN, Superseded, load, load_hints, overlap,
+    unnamed,
 };
 use crate::plan::{Directory, Empty, Entry, Stored};
 use crate::{Settings, repair};
@@ -48,8 +49,8 @@ fn read_log_since(dir: &Path, alone_until: u64) -> Result<Option<Logged>> {
             repair::lost_history(&wal::Disk::open(dir).at(dir)?, log, alone_until).map_err(failed)?
     {
         fail!(
-            "the raft log in {} is corrupt: {reason}. Nothing was changed. Remove this member from the cluster and add it \
-             again with an empty data directory; if there is no other member, restore it from a backup",
+            "the raft log in {} is corrupt: {reason}. Nothing was changed. To rebuild this member from the \
+             others, {REJOIN}. If there is no other member, restore it from a backup",
             dir.display()
         );
     }
@@ -128,8 +129,7 @@ pub(crate) fn inspect(
             rebuilt
         }
         Err(error) if !settings.force_new_cluster => fail!(
-            "cannot read {}; remove this member from the cluster and add it again with an empty data directory, or \
-             continue from its data with --force-new-cluster: {error}",
+            "cannot read {}; {REJOIN}, or continue from its data with --force-new-cluster: {error}",
             layout.founding().display()
         ),
         record => record.ok().flatten(),
@@ -201,8 +201,8 @@ fn inspect_empty(
     // A start as a new member would replace the record that the log belongs to.
     if record.as_ref().is_some_and(|record| record.has_history) && layout.store().exists() {
         fail!(
-            "{} has a store, but {} has no raft log; mount the log's disk, or empty the data directory and rebuild this \
-             member from the others or from a backup",
+            "{} has a store, but {} has no raft log; mount the log's disk, or restore from a backup. To rebuild this \
+             member from the others, {REJOIN}",
             settings.data_dir.display(),
             layout.wal.display()
         );
