@@ -7,7 +7,16 @@
 # shellcheck source=config/image/bitnami/settings.sh
 . "$(dirname "${BASH_SOURCE[0]}")/settings.sh"
 
-has_data() { [ -e "$setting_data_dir/member" ]; }
+# Whether the member has a log or a store, which are directories. A server without data can leave plain files there.
+has_data() {
+    local member=$setting_data_dir/member
+    [ -e "$member" ] || return 1
+    # A directory that cannot be read is not empty.
+    member=$(find -H "$member" -mindepth 1 -maxdepth 1 ! -type f -print -quit) || return 0
+    [ -n "$member" ]
+}
+
+cluster_size() { wc -w <<<"${setting_initial_cluster//,/ }"; }
 
 other_peer_urls() {
     local entry

@@ -43,26 +43,51 @@ restore_snapshot() {
         ${setting_wal_dir:+"--wal-dir=$setting_wal_dir"}
 }
 
-# A running cluster has newer data than any snapshot.
+# Whether a majority could found a cluster while a member with the real data is down. A new cluster then needs all members.
+needs_all_members() { manages_membership && (($(cluster_size) >= 3)); }
+
+# Waits until the cluster answers, or until all other members confirm that there is none. Succeeds in the second case. The server
+# meanwhile gives the others the same confirmation, and cannot found anything.
+confirm_no_cluster() {
+    local doubtful=unknown logged=''
+    private=$(mktemp -d -p "$POD_DIR")
+    ETCD_TARGET_VOTERS=$(cluster_size) ETCD_INITIAL_CLUSTER_STATE=existing exec_private_server &
+    server=$!
+    until has_data || find_cluster; do
+        kill -0 "$server" 2>/dev/null || fail "the server has stopped"
+        doubtful=$(exec_etcd container possible-members "${arguments[@]}") || exit
+        [ -n "$doubtful" ] || break
+        [ "$doubtful" = "$logged" ] || log "not restoring the snapshot yet, because these members may have newer data:" \
+            "$doubtful. Start them, or remove them from ETCD_INITIAL_CLUSTER if they are gone for good"
+        logged=$doubtful
+        sleep 1
+    done
+    stop_private_server
+    [ -z "$doubtful" ] && ! has_data
+}
+
+join_cluster() {
+    until has_data || { find_cluster && enroll; }; do
+        log "cannot join the cluster yet; if it is gone for good, delete $JOINING and start again"
+        sleep 2
+    done
+    export ETCD_INITIAL_CLUSTER_STATE=existing
+}
+
+# An existing cluster has newer data than any snapshot.
 prepare_empty_member() {
     [ -n "$setting_config_file" ] || (umask 077 && mkdir -p "$setting_data_dir")
     if manages_membership && { find_cluster || [ -e "$JOINING" ]; }; then
-        until find_cluster && enroll; do
-            log "cannot join the cluster yet; if it is gone for good, delete $JOINING and start again"
-            sleep 2
-        done
-        export ETCD_INITIAL_CLUSTER_STATE=existing
+        join_cluster
     elif is_on ETCD_START_FROM_SNAPSHOT; then
-        restore_snapshot
+        if ! needs_all_members || confirm_no_cluster; then restore_snapshot; else join_cluster; fi
     fi
 }
 
 exec_private_server() {
-    local size
-    size=$(wc -w <<<"${setting_initial_cluster//,/ }")
-    # A new cluster then needs all pods. Otherwise two that have lost their volumes could start empty beside the third.
-    if is_on ETCD_ON_K8S && manages_membership && ! has_data && ((size >= 3)) && [ "${ETCD_INITIAL_CLUSTER_STATE:-new}" = new ]; then
-        export ETCD_TARGET_VOTERS=$size
+    if needs_all_members && ! has_data && [ "${ETCD_INITIAL_CLUSTER_STATE:-new}" = new ]; then
+        ETCD_TARGET_VOTERS=$(cluster_size)
+        export ETCD_TARGET_VOTERS
     fi
     export QUORATE_PRIVATE_SOCKET=$private/client
     exec_server

@@ -11,7 +11,7 @@ mod variables;
 mod volumes;
 
 use config::Config;
-use config::command_line;
+use config::command_line::{self, Request};
 use std::io::Read;
 use std::process::ExitCode;
 use variables::{CONVERT_STORE, FIND_DATA, is_on};
@@ -25,10 +25,11 @@ pub fn run(args: &[String]) -> ExitCode {
             Ok(text) => Ok(text),
             Err(error) => return error.report(),
         },
+        Some(("possible-members", flags)) => possible_members(flags),
         Some(("client-url", [])) => Ok(settings::client_url()),
         Some(("value", [])) => input().and_then(|bytes| secret::value(&bytes)),
         Some(("password", [])) => input().and_then(|bytes| secret::password(&bytes)),
-        _ => Err("usage: quorate container settings [FLAGS] | client-url | value | password | chart".into()),
+        _ => Err("usage: quorate container settings [FLAGS] | possible-members [FLAGS] | client-url | value | password | chart".into()),
     };
     match result {
         Ok(text) => command_line::print(&text),
@@ -50,6 +51,21 @@ pub fn prepare(config: &mut Config) -> Result<(), String> {
         engine::convert(config)?;
     }
     Ok(())
+}
+
+/// Returns the other initial members that do not confirm that they belong to no cluster, separated by spaces.
+fn possible_members(flags: &[String]) -> Result<String, String> {
+    let request = command_line::environment(std::env::vars_os())
+        .and_then(|variables| command_line::parse(flags.to_vec(), variables));
+    let Ok(Request::Run(config)) = request else {
+        return Err("the settings are not those of a member".into());
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| error.to_string())?;
+    let names = runtime.block_on(member::possible_members(&config));
+    // A DNS lookup cannot be canceled.
+    runtime.shutdown_background();
+    Ok(names.map_err(|error| format!("{error:#}"))?.join(" "))
 }
 
 fn input() -> Result<Vec<u8>, String> {

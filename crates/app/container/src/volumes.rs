@@ -18,7 +18,7 @@ enum Content {
     Missing,
     /// Nothing, and this user may write to it: a new volume.
     Empty,
-    /// The files of a member, or something that this user may not look at.
+    /// The files of a member, or something that cannot be examined.
     Member,
     Other,
 }
@@ -26,7 +26,9 @@ enum Content {
 fn content(dir: &Path) -> Content {
     match dir.join("member").metadata() {
         Ok(_) => return Content::Member,
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => return Content::Member,
+        Err(error) if ![ErrorKind::NotFound, ErrorKind::NotADirectory].contains(&error.kind()) => {
+            return Content::Member;
+        }
         Err(_) if !dir.exists() => return Content::Missing,
         Err(_) => {}
     }
@@ -150,6 +152,14 @@ mod tests {
     #[test]
     fn a_member_keeps_its_data_and_its_volume() {
         assert_eq!(violation(prefers_root), None);
+    }
+
+    /// Fault: a member starts empty elsewhere, because its volume returns an error.
+    #[test]
+    fn an_error_does_not_prove_that_a_volume_has_no_data() {
+        let volume = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink("member", volume.path().join("member")).unwrap();
+        assert_eq!(content(volume.path()), Member);
     }
 
     #[test]

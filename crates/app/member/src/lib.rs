@@ -17,6 +17,8 @@ mod sockets;
 mod traces;
 
 pub use cluster::discover;
+#[doc(hidden)]
+pub use cluster::founders::possible_members;
 pub use config::Config;
 #[doc(hidden)]
 pub use data::store::{name as engine_name, pending_conversion};

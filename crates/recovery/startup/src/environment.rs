@@ -30,6 +30,18 @@ pub enum Answer {
     Running(Box<Profile>),
 }
 
+impl Answer {
+    /// Returns whether the process has no data, or has not founded a cluster with its data yet. Silence shows neither.
+    #[doc(hidden)]
+    pub fn is_without_cluster(&self) -> bool {
+        match self {
+            Answer::Empty { .. } => true,
+            Answer::Running(profile) => profile.record().stage == Stage::New,
+            Answer::Silent | Answer::Starting => false,
+        }
+    }
+}
+
 /// Requests to peer URLs. The caller limits their time.
 #[async_trait]
 pub trait Network: Send + Sync + 'static {

@@ -2,6 +2,7 @@
 
 mod disclosure;
 pub mod discover;
+pub(crate) mod founders;
 pub(crate) mod inherited_quota;
 pub(crate) mod key_limit;
 pub(crate) mod mixed_cluster;

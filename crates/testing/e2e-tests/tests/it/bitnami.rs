@@ -304,6 +304,44 @@ fn a_pod_that_has_lost_its_volume_waits_for_the_cluster() {
     release.assert_complete(0, &mut empty);
 }
 
+/// Fault: members without their volumes take the silence of the third for its absence, and serve an empty store or an old
+/// snapshot. Or the members of a new cluster wait for each other forever.
+#[test]
+fn a_cluster_is_founded_or_restored_only_if_all_members_lack_data() {
+    let release = Release::new(3);
+    let compose = [("ETCD_ON_K8S", "no")];
+    let mut containers = [0, 1, 2].map(|pod| release.start(pod, &compose));
+    for (pod, container) in containers.iter_mut().enumerate() {
+        release.ask(pod, container, "put key value");
+    }
+    let save = format!("snapshot save {}", release.path("backup.db").display());
+    release.ask(0, &mut containers[0], &save);
+    release.ask(0, &mut containers[0], "put key newer");
+    drop(containers);
+    let restore = [
+        ("ETCD_START_FROM_SNAPSHOT", "yes"),
+        ("ETCD_INIT_SNAPSHOTS_DIR", release.dir.path().to_str().unwrap()),
+        ("ETCD_INIT_SNAPSHOT_FILENAME", "backup.db"),
+    ];
+    let has_logged = |text| fs::read_to_string(release.path("log-0")).unwrap().contains(text);
+    release.delete("volume-0");
+    release.delete("volume-1");
+    for (variables, reason) in [
+        (&compose[..], "needs all initial members"),
+        (&restore[..], "may have newer data: kv-2."),
+    ] {
+        let mut empty = [0, 1].map(|pod| release.start(pod, variables));
+        empty[0].wait_until(|| has_logged(reason));
+        assert!(!release.path("volume-0/data/member/wal").exists());
+    }
+
+    release.delete("volume-2");
+    let mut containers = [0, 1, 2].map(|pod| release.start(pod, &restore));
+    for (pod, container) in containers.iter_mut().enumerate() {
+        release.assert_complete(pod, container);
+    }
+}
+
 /// Fault: a scale-down leaves a voter without a pod, or a scale-up deletes the old data of a volume.
 #[test]
 fn a_removed_member_joins_again_only_in_a_new_pod() {
