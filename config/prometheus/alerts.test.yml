@@ -329,3 +329,17 @@ tests:
     alert_rule_test:
       - eval_time: 15m
         alertname: StoreWritesStalled
+  # A new member has not verified its files yet.
+  - interval: 1m
+    input_series:
+      - series: quorate_verification_last_success_timestamp_seconds{instance="m1",part="store"}
+        values: _x179 0x60
+      - series: quorate_verification_interval_seconds{instance="m1"}
+        values: _x179 600x60
+    promql_expr_test:
+      - expr: ALERTS{alertname="FilesNotVerified"}
+        eval_time: 200m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="FilesNotVerified",alertstate="pending"})
+        eval_time: 220m
+        exp_samples: [{labels: "{}", value: 1}]

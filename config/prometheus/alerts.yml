@@ -226,7 +226,10 @@ groups:
           summary: "{{ $labels.instance }} had corrupt files and has repaired them: check its disk"
           runbook_url: http://localhost:2379/console/docs/monitoring.md#memberrepaired
       - alert: FilesNotVerified
-        expr: time() - quorate_verification_last_success_timestamp_seconds > ignoring (part) group_left 2 * (quorate_verification_interval_seconds > 0) + 7200
+        # The last line spares a new member, whose timestamp is 0 until its first verification.
+        expr: |
+          time() - quorate_verification_last_success_timestamp_seconds > ignoring (part) group_left 2 * (quorate_verification_interval_seconds > 0) + 7200
+          and on (job, instance) quorate_verification_interval_seconds offset 30m
         for: 3h
         labels: {severity: warning}
         annotations:

@@ -29,6 +29,8 @@ async fn members_fail_one_by_one_beside_a_healthy_cluster() {
         Ok(cluster.client().await.put("/a/1", "", None).await?)
     })
     .await;
+    // The panel for errors shows only those that have occurred.
+    assert!(cluster.client().await.lease_revoke(1).await.is_err());
     let neighbour = Setup::default().flag("--quota-backend-bytes=-1").start(1).await;
     // The jobs of the Compose file.
     let mut targets = Vec::from_iter(
@@ -48,8 +50,11 @@ async fn members_fail_one_by_one_beside_a_healthy_cluster() {
         Shows("Unreachable", "0"),
         Shows("Keys", "0"),
         Shows(STORE_QUOTA, "No data"),
+        Shows("Errors per second", "No errors recorded"),
+        Shows("Replica lag", "No replicas reported"),
         NoProblem("unreachable"),
         NoAlert(NO_QUORUM),
+        NoAlert("FilesNotVerified"),
         NoAlert("etcdExcessiveDatabaseGrowth"),
     ];
     dashboard
