@@ -227,6 +227,14 @@ def lose_volume(release: Release) -> None:
         release.kubectl("delete", "pod", f"{SET}-2")
 
 
+def lose_data(release: Release) -> None:
+    with release.step("lose the founder's data, but not its volume"):
+        release.inside(0, "rm", "-rf", "/var/lib/quorate/data")
+        release.kubectl("delete", "pod", f"{SET}-0")
+    status = release.inside(0, "quoratectl", "auth", "status")
+    check("Status: true" in status, "pod 0 needs no password")
+
+
 def repair(release: Release) -> None:
     with release.step("roll back while all members are down", is_outage=True):
         release.apply("--set=settings.snapshot-count=many")
@@ -269,7 +277,10 @@ def swap_engine(release: Release) -> None:
         release.apply()
 
 
-STEPS = {step.__name__: step for step in [upgrade, restart, pin_image, scale, lose_volume, repair, restore, swap_engine]}
+STEPS = {
+    step.__name__: step
+    for step in [upgrade, lose_data, restart, pin_image, scale, lose_volume, repair, restore, swap_engine]
+}
 
 
 def test(release: Release, steps: list[str]) -> None:

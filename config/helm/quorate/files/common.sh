@@ -32,8 +32,12 @@ ctl_at() {
 
 resolves() { getent hosts "$1" >/dev/null; }
 
-# Succeeds if the cluster's DNS works, and does not know the name $1.
-is_unknown() { resolves "kubernetes.default.svc.${PEER_DOMAIN#*.*.svc.}" && ! resolves "$1"; }
+# Succeeds if the cluster's DNS works, and denies the name $1. getent does not tell that from a failed lookup, but bash reports
+# the resolver's error.
+is_unknown() {
+    resolves "kubernetes.default.svc.${PEER_DOMAIN#*.*.svc.}" && ! resolves "$1" &&
+        [[ $(LC_ALL=C timeout 5 bash -c ": <>/dev/tcp/$1./2379" 2>&1) == *"Name or service not known"* ]]
+}
 
 # Succeeds with an image of 0.4 or older, which lacks the commands that the pods and hooks run.
 is_old_image() { ! quorate container chart check 2>/dev/null; }

@@ -7,6 +7,19 @@
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 
+# Gives the volume to the member that starts with these flags.
+assign() {
+    printf '%s\n' --initial-cluster-state=existing "$@" >"$VOLUME/first-flags.new" &&
+        sync "$VOLUME/first-flags.new" && mv "$VOLUME/first-flags.new" "$VOLUME/first-flags" && sync "$VOLUME"
+}
+
+# Images up to 0.5 store the founder's flags, and would found a second cluster with them after a loss of the data.
+flags=()
+[ ! -e "$VOLUME/first-flags" ] || mapfile -t flags <"$VOLUME/first-flags"
+if [ "${flags[0]:-}" = --initial-cluster-state=new ]; then
+    assign "${flags[@]:1}" || log "cannot update $VOLUME/first-flags"
+fi
+
 is_old_image || exec quorate container chart start "$@"
 
 # The rest is for an image that is pinned, or that a pod still has during an upgrade. It starts a member or joins the cluster,
@@ -39,9 +52,15 @@ join() {
     [ -z "$id" ] || ctl_at "$endpoint" member remove "$id" >&2 || return 1
     cluster=$(ctl_at "$endpoint" member add "$POD_NAME" --learner --peer-urls="$peer_url" |
         sed -n 's/^ETCD_INITIAL_CLUSTER="\(.*\)"$/\1/p') || return 1
-    touch "$VOLUME/promoting" &&
-        printf '%s\n' --initial-cluster-state=existing "--initial-cluster=$cluster" >"$VOLUME/first-flags.new" &&
-        sync "$VOLUME/first-flags.new" && mv "$VOLUME/first-flags.new" "$VOLUME/first-flags" && sync "$VOLUME"
+    touch "$VOLUME/promoting" && assign "--initial-cluster=$cluster"
+}
+
+# Whether the member has a log or a store, which are directories. A directory that cannot be read is not empty.
+has_data() {
+    local found
+    [ -e "$VOLUME/data/member" ] || return 1
+    found=$(find -H "$VOLUME/data/member" -mindepth 1 -maxdepth 1 ! -type f -print -quit) || return 0
+    [ -n "$found" ]
 }
 
 promote() {
@@ -52,16 +71,15 @@ promote() {
 }
 
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; exit 0' TERM INT
-until [ -e "$VOLUME/first-flags" ] || [ -e "$VOLUME/data/member" ] || { find_cluster && join; }; do
+until has_data || { find_cluster && join; }; do
     log_change "the volume is empty; waiting to join a cluster. To found one, use the image of this chart's version"
     sleep 1
 done
 [ ! -e "$VOLUME/learner" ] || mv "$VOLUME/learner" "$VOLUME/promoting"
 if [ -e "$VOLUME/promoting" ] && ! is_replica; then until promote; do sleep 1; done & fi
-flags=()
 [ ! -e "$VOLUME/first-flags" ] || mapfile -t flags <"$VOLUME/first-flags"
 quorate "${settings[@]}" --name="$POD_NAME" --data-dir="$VOLUME/data" --initial-advertise-peer-urls="$peer_url" \
-    --advertise-client-urls="$(client_url "$POD_NAME")" "${flags[@]}" &
+    --advertise-client-urls="$(client_url "$POD_NAME")" "${flags[@]}" --initial-cluster-state=existing &
 wait $!
 log "this member was removed from the cluster; delete the pod and its claim to let it join again as a new member"
 sleep infinity &

@@ -1,8 +1,9 @@
-//! Founds a cluster of one member. Its data directory gets its final name only when it is complete.
+//! Founds a cluster of one member, where nobody can reach it. Its data gets its final name only when it is complete.
 
-use super::pod::Pod;
+use super::pod::{Pod, await_confirmation};
 use super::progress::ROUND;
-use super::volume::{DATA, SCRATCH, SNAPSHOT};
+use super::rules::start::{EXISTING, Source};
+use super::volume::{SCRATCH, SNAPSHOT};
 use crate::variables::is_on;
 use client::{Client, Options};
 use config::command_line::{CommandLineError, Request};
@@ -18,6 +19,16 @@ use tracing::info;
 const ROOT: &str = "root";
 const LOOPBACK_URL: &str = "http://127.0.0.1:2379";
 
+pub(super) fn source(pod: &Pod) -> Source {
+    if is_on("RESTORE") {
+        return Source::Snapshot;
+    }
+    match pod.parse(&pod.server_flags(SCRATCH, &[])) {
+        Ok(Request::Run(config)) if config.restore_on_start => Source::ContinuousBackup,
+        _ => Source::Nothing,
+    }
+}
+
 /// Gives the volume the first member of a new cluster, or returns what prevents that for now.
 pub(super) async fn found(pod: &Pod) -> Result<Option<String>, String> {
     let restores = is_on("RESTORE");
@@ -30,7 +41,6 @@ pub(super) async fn found(pod: &Pod) -> Result<Option<String>, String> {
     }
     // A new token gives a new cluster ID, so members of an earlier cluster cannot get mixed up with this one.
     let flags = [
-        "--initial-cluster-state=new".to_owned(),
         format!("--initial-cluster={}={}", pod.name, pod.peer_url),
         format!("--initial-cluster-token={:032x}", rand::random::<u128>()),
     ];
@@ -39,12 +49,13 @@ pub(super) async fn found(pod: &Pod) -> Result<Option<String>, String> {
     if restores {
         restore(pod, &flags).await?;
     }
-    if is_on("AUTH") {
-        enable_auth(pod, &flags).await?;
+    if is_on("AUTH") || !restores {
+        run_privately(pod, &flags).await?;
     }
     info!("founding a new cluster");
-    pod.volume.rename(SCRATCH, DATA)?;
-    pod.volume.assign(&flags)?;
+    pod.volume.install()?;
+    // After a rollback, an earlier version passes these flags on as they are.
+    pod.volume.assign(&[&[EXISTING.into()], &flags[..]].concat())?;
     pod.volume.remove(SNAPSHOT)?;
     Ok(None)
 }
@@ -83,23 +94,33 @@ async fn restore(pod: &Pod, flags: &[String]) -> Result<(), String> {
     Ok(())
 }
 
-/// Sets the root password and turns authentication on while the member listens on the loopback interface only, so that the
-/// cluster is never reachable without a password.
-async fn enable_auth(pod: &Pod, flags: &[String]) -> Result<(), String> {
-    let password = pod.access.password.as_ref();
+/// Lets the server create its data while it listens on the loopback interface only. Sets the root password and turns
+/// authentication on meanwhile, so that the cluster is never reachable without a password.
+async fn run_privately(pod: &Pod, flags: &[String]) -> Result<(), String> {
+    let password = is_on("AUTH").then_some(pod.access.password.as_ref()).transpose();
     let password =
         password.map_err(|cause| format!("not founding the cluster: in the Secret of root, {cause}"))?;
     let private = [
+        "--initial-cluster-state=new".to_owned(),
         format!("--listen-client-urls={LOOPBACK_URL}"),
         format!("--advertise-client-urls={LOOPBACK_URL}"),
         "--listen-peer-urls=http://127.0.0.1:2380".into(),
         "--listen-metrics-urls=http://127.0.0.1:2381".into(),
     ];
     pod.start_server(&pod.server_flags(SCRATCH, &[flags, &private].concat()))?;
+    let prepare = async {
+        match password {
+            Some(password) => create_root(password).await,
+            None => {
+                await_confirmation().await;
+                Ok(())
+            }
+        }
+    };
     tokio::select! {
-        result = create_root(password) => result.map_err(|error| format!("cannot enable authentication: {error}"))?,
+        result = prepare => result.map_err(|error| format!("cannot enable authentication: {error}"))?,
         status = pod.child.wait() => {
-            return Err(format!("cannot enable authentication: the server has exited ({})", status?));
+            return Err(format!("cannot found the cluster: the server has exited ({})", status?));
         }
     }
     pod.child.stop().await

@@ -6,7 +6,7 @@ use super::pod::TERMINATING;
 use super::progress::{Progress, ROUND};
 use super::rules::release::Release;
 use super::rules::reply::Lookup;
-use super::rules::scale_down::{self, Step};
+use super::rules::scale_down::{ScaleDown, Step};
 use super::rules::stop::{Metrics, View};
 use super::volume::Volume;
 use crate::variables::required;
@@ -39,7 +39,7 @@ pub(super) async fn pre_stop() -> Result<(), String> {
         match Metrics::parse(&network::get_own("/metrics").await) {
             Some(metrics) if metrics.is_learner => break,
             Some(metrics) if metrics.has_leader => {
-                if may_stop(&release, pod, &access, &metrics).await || is_uninstalled(&release).await {
+                if may_stop(&release, pod, &access, &metrics).await || is_uninstalled(&release, pod).await {
                     break;
                 }
                 leaderless = 0;
@@ -73,9 +73,10 @@ async fn may_stop(release: &Release, pod: u32, access: &Access, metrics: &Metric
     view.may_stop()
 }
 
-/// The headless Service has a name as long as it exists and has a pod.
-async fn is_uninstalled(release: &Release) -> bool {
+/// The headless Service and its pods have names as long as that Service exists.
+async fn is_uninstalled(release: &Release, pod: u32) -> bool {
     network::look_up(release, &release.domain).await == Lookup::Missing
+        && network::look_up(release, &release.host(pod)).await == Lookup::Missing
 }
 
 /// Removes the members whose pods a scale-down is about to delete. An error makes Helm abort the change.
@@ -92,21 +93,22 @@ pub(super) async fn scale_down() -> Result<(), String> {
         access.scheme = "http".into();
         access.options.tls = None;
     }
-    if is_uninstalled(&release).await {
-        info!("no pod of this release exists");
-        return Ok(());
-    }
     let start = Instant::now();
     let mut patience = QUORUM_TIMEOUT;
     let mut progress = Progress::default();
-    while start.elapsed() < patience {
+    let mut scale_down = ScaleDown::default();
+    let mut awaits_dns = false;
+    while start.elapsed() < patience || awaits_dns {
+        let now = start.elapsed();
         let cluster = access.find(&release, None).await;
         let members = cluster.as_ref().ok().map(|cluster| &cluster.members[..]);
         let mut probes = Vec::new();
         if members.is_none() {
             probes = network::probe_volumes(&release).await;
         }
-        let obstacle = match (scale_down::step(&release, members, &probes), cluster) {
+        let step = scale_down.step(now, &release, members, &probes);
+        awaits_dns = step == Step::WaitForDns;
+        let obstacle = match (step, cluster) {
             (Step::Proceed, _) => {
                 info!("the cluster has no member beyond the first {}", release.replicas);
                 return Ok(());
@@ -117,6 +119,10 @@ pub(super) async fn scale_down() -> Result<(), String> {
                 );
                 return Ok(());
             }
+            (Step::WaitForDns, cluster) => Some(format!(
+                "{}; waiting for half a minute, in case a DNS cache hides a pod",
+                cluster.err().unwrap_or_default()
+            )),
             (Step::Remove { pod, id }, Ok(cluster)) => {
                 patience = REMOVAL_TIMEOUT;
                 info!("removing member {id:x} of {}", release.name(pod));
@@ -133,7 +139,7 @@ pub(super) async fn scale_down() -> Result<(), String> {
             sleep(ROUND).await;
         }
     }
-    Err("not scaling down: the members that would stop could not be removed from the cluster first. Repair the cluster \
-         with an upgrade that keeps replicaCount. If the surplus pods have never joined, use --no-hooks"
+    Err("not scaling down: the members that would stop could not be removed from the cluster first. Check the DNS, or \
+         repair the cluster with an upgrade that keeps replicaCount. If the surplus pods have never joined, use --no-hooks"
         .into())
 }

@@ -1,9 +1,11 @@
 //! Asks other pods for their state, and reports that of this one.
 
 use super::rules::release::Release;
-use super::rules::reply::{Answer, Lookup, State, VolumeProbe};
+use super::rules::reply::{Answer, Lookup, State, VolumeProbe, are_all_pods};
+use super::rules::start::FOUNDER;
 use super::rules::stop::PeerProbe;
 use bytes::Bytes;
+use dns_lookup::LookupErrorKind;
 use futures::future::join_all;
 use http::header::HOST;
 use http::{Request, Response};
@@ -13,8 +15,8 @@ use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream, lookup_host};
-use tokio::task::JoinSet;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -25,25 +27,49 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// The limit of the chart's `replicaCount`.
 const REPLICAS_MAX: u32 = 9;
 const METRICS_PORT: u16 = 2381;
+/// Lookups in a row that must deny a name. They can reach different DNS servers.
+const DENIALS: usize = 3;
+
+/// Asks the resolver once. The error is never [`Lookup::Found`].
+async fn resolve(name: String) -> Result<Vec<IpAddr>, Lookup> {
+    let lookup = spawn_blocking(move || dns_lookup::lookup_host(&name).map(Vec::from_iter));
+    match timeout(PATIENCE, lookup).await {
+        Ok(Ok(Ok(addresses))) => Ok(addresses),
+        Ok(Ok(Err(error))) if matches!(error.kind(), LookupErrorKind::NoName) => Err(Lookup::Missing),
+        _ => Err(Lookup::Failed),
+    }
+}
 
 async fn address_of(host: &str) -> Option<IpAddr> {
-    let addresses = timeout(PATIENCE, lookup_host((host, 0))).await;
-    Some(addresses.ok()?.ok()?.next()?.ip())
+    resolve(host.into()).await.ok()?.first().copied()
+}
+
+/// Looks up a name without the search domains, whose servers may fail or deny it for reasons of their own.
+async fn look_up_absolute(host: &str) -> Lookup {
+    resolve(format!("{host}.")).await.err().unwrap_or(Lookup::Found)
 }
 
 /// Looks up a name of the release.
 pub(super) async fn look_up(release: &Release, host: &str) -> Lookup {
-    match timeout(PATIENCE, lookup_host((host, 0))).await {
-        Ok(Ok(_)) => return Lookup::Found,
-        Ok(Err(_)) => {}
-        Err(_) => return Lookup::Failed,
+    if address_of(host).await.is_some() {
+        return Lookup::Found;
+    }
+    let mut attempts = Vec::new();
+    while attempts.len() < DENIALS && attempts.iter().all(|attempt| *attempt == Lookup::Missing) {
+        attempts.push(look_up_absolute(host).await);
     }
     // Every Kubernetes cluster has this name.
     let cluster_domain = release.domain.splitn(4, '.').last().unwrap_or_default();
-    match address_of(&format!("kubernetes.default.svc.{cluster_domain}")).await {
-        Some(_) => Lookup::Missing,
-        None => Lookup::Failed,
-    }
+    let api_server = format!("kubernetes.default.svc.{cluster_domain}");
+    let knows_cluster = look_up_absolute(&api_server).await == Lookup::Found
+        || address_of(&release.host(FOUNDER)).await.is_some()
+        || address_of(&api_server).await.is_some();
+    let control = if knows_cluster {
+        Lookup::Found
+    } else {
+        Lookup::Failed
+    };
+    Lookup::conclude(&attempts, control)
 }
 
 /// Returns the first `count` pods, and those that follow them in the DNS.
@@ -90,13 +116,23 @@ pub(super) async fn probe_volumes(release: &Release) -> Vec<VolumeProbe> {
     let probe = async |pod| {
         let host = release.host(pod);
         let lookup = look_up(release, &host).await;
-        let answer = match lookup {
-            Lookup::Found => get(address_of(&host).await, &host, State::Empty.port(), "/").await,
-            Lookup::Missing | Lookup::Failed => Answer::Unreachable,
+        let addresses = match lookup {
+            Lookup::Found => resolve(host.clone()).await.unwrap_or_default(),
+            Lookup::Missing | Lookup::Failed => Vec::new(),
         };
-        VolumeProbe { pod, lookup, answer }
+        let answer = get(addresses.first().copied(), &host, State::Empty.port(), "/").await;
+        (VolumeProbe { pod, lookup, answer }, addresses)
     };
-    join_all(pods(release, release.replicas.max(REPLICAS_MAX)).await.map(probe)).await
+    // Including the first pod without an address, because its lookup may only have failed.
+    let last = pods(release, release.replicas.max(REPLICAS_MAX)).await.end;
+    let (results, service) = tokio::join!(join_all((0..=last).map(probe)), resolve(release.domain.clone()));
+    let (mut probes, found): (Vec<VolumeProbe>, Vec<Vec<IpAddr>>) = results.into_iter().unzip();
+    if are_all_pods(&found.concat(), &service.unwrap_or_default()) {
+        for probe in probes.iter_mut().filter(|probe| probe.lookup == Lookup::Failed) {
+            probe.lookup = Lookup::Missing;
+        }
+    }
+    probes
 }
 
 /// Asks a pod about its member and its deletion. The name is resolved once, so that all answers come from the same pod.

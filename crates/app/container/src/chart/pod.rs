@@ -5,8 +5,8 @@ use super::cluster::{self, Access, Cluster};
 use super::flags::Flags;
 use super::progress::{Progress, ROUND};
 use super::rules::release::Release;
-use super::rules::reply::{Answer, Lookup, State};
-use super::rules::start::{self, AfterExit, Exit, FOUNDER, Step};
+use super::rules::reply::{Answer, Lookup, State, VolumeProbe};
+use super::rules::start::{self, AfterExit, EXISTING, EmptyPod, Exit, FOUNDER, Step};
 use super::volume::{DATA, LEARNER, PROMOTING, Volume};
 use super::{founding, network};
 use crate::variables::{CONVERT_STORE, is_on, optional, required};
@@ -28,6 +28,7 @@ const SERVED: &str = "served";
 pub(super) const TERMINATING: &str = "terminating";
 /// Time for which a removed member passes its clients on. The Service sends them until the readiness probe has failed.
 const FORWARDING_TIME: Duration = Duration::from_secs(60);
+const SEE_README: &str = "See \"A pod waits\" in the chart's README";
 
 pub(super) struct Pod {
     release: Release,
@@ -113,11 +114,11 @@ impl Pod {
 
     async fn live(&self) -> Result<ExitCode, String> {
         loop {
-            if !self.volume.has_member()? {
+            if let Some(state) = self.volume.contents()?.vacancy() {
                 let host = self.host();
                 tokio::select! {
-                    result = self.get_member() => result?,
-                    never = network::report(&host, State::Empty) => match never {},
+                    result = self.get_member(state) => result?,
+                    never = network::report(&host, state) => match never {},
                 }
             }
             let status = self.serve().await?;
@@ -150,10 +151,21 @@ impl Pod {
     }
 
     /// Joins or founds the cluster.
-    async fn get_member(&self) -> Result<(), String> {
-        info!("the volume is empty; looking for the cluster");
+    async fn get_member(&self, state: State) -> Result<(), String> {
+        let own = EmptyPod {
+            number: self.number,
+            is_emptied: state == State::Emptied,
+            source: founding::source(self),
+        };
+        if own.is_emptied {
+            warn!("this volume has had a member, whose data is gone; looking for the cluster");
+        } else {
+            info!("the volume is empty; looking for the cluster");
+        }
+        // It describes a member that is gone, and would allow the deletion of data that an operator copies here.
+        self.volume.remove(LEARNER)?;
         let mut progress = Progress::default();
-        while !self.volume.has_member()? {
+        loop {
             let cluster = self.access.find(&self.release, Some(self.number)).await;
             let members = cluster.as_ref().ok().map(|cluster| &cluster.members[..]);
             let mut probes = Vec::new();
@@ -161,35 +173,49 @@ impl Pod {
                 probes = network::probe_volumes(&self.release).await;
             }
             // Asking the others takes seconds, in which an operator may have copied a data directory to the volume.
-            if self.volume.has_member()? {
-                break;
+            if self.volume.has_data()? {
+                return Ok(());
             }
-            let step = start::step(&self.release, self.number, members, &probes);
-            let obstacle = match (step, cluster) {
+            let obstacle = match (start::step(&self.release, own, members, &probes), cluster) {
                 (Step::Replace(id), Ok(cluster)) => {
                     progress.log(format!(
                         "this volume is empty, but the cluster has member {id:x} for this pod"
                     ));
-                    cluster.remove(id).await.err()
+                    let Err(obstacle) = cluster.remove(id).await else {
+                        continue;
+                    };
+                    Some(obstacle)
                 }
                 (Step::Join, Ok(cluster)) => self.join(&cluster).await?,
                 (Step::Found, _) => founding::found(self).await?,
-                (Step::WaitFor(pod), Err(cause)) => Some(format!(
-                    "{cause}; waiting for {} to answer or to report an empty volume. See \"A pod waits\" in the chart's README",
+                (Step::WaitFor(pod), Err(cause)) => {
+                    let name = self.release.name(pod);
+                    let is_failed = |probe: &VolumeProbe| probe.pod == pod && probe.lookup == Lookup::Failed;
+                    Some(if probes.iter().any(is_failed) {
+                        format!("{cause}; waiting for the DNS to tell whether {name} exists. {SEE_README}")
+                    } else {
+                        format!(
+                            "{cause}; waiting for {name} to answer or to report an empty volume. {SEE_README}"
+                        )
+                    })
+                }
+                (Step::WaitForOperator(pod), _) => Some(format!(
+                    "no pod has data, but the volume of {} has had a member, so this pod does not found an empty cluster. \
+                     Restore a backup, or delete the release's claims and pods to start empty. {SEE_README}",
                     self.release.name(pod)
                 )),
                 (_, cluster) => Some(format!(
-                    "{}; waiting for {} to found the cluster",
+                    "{}; waiting for {} to found the cluster, or for its quorum to return. {SEE_README}",
                     cluster.err().unwrap_or_default(),
                     self.release.name(FOUNDER)
                 )),
             };
-            if let Some(obstacle) = obstacle {
-                progress.log(obstacle);
-                sleep(ROUND).await;
-            }
+            let Some(obstacle) = obstacle else {
+                return Ok(());
+            };
+            progress.log(obstacle);
+            sleep(ROUND).await;
         }
-        Ok(())
     }
 
     /// Adds this pod as a learner, or returns what prevents that for now.
@@ -219,7 +245,7 @@ impl Pod {
         });
         self.volume.write(LEARNER, "")?;
         self.volume.assign(&[
-            "--initial-cluster-state=existing".into(),
+            EXISTING.into(),
             format!("--initial-cluster={}", Vec::from_iter(entries).join(",")),
         ])?;
         Ok(None)
@@ -273,7 +299,7 @@ impl Pod {
 
     /// Runs the server until it exits.
     async fn serve(&self) -> Result<ExitStatus, String> {
-        self.start_server(&self.server_flags(DATA, &self.volume.first_flags()?))?;
+        self.start_server(&self.server_flags(DATA, &self.volume.contents()?.cluster_flags()))?;
         let finish = async {
             let mut progress = Progress::default();
             // A full volume must not stop a server that can still be read from.
@@ -291,11 +317,13 @@ impl Pod {
 
     /// Waits until the cluster confirms the member, and promotes it if it has joined as a learner.
     async fn finish_joining(&self) -> Result<(), String> {
-        while !is_confirmation(&network::get_own("/readyz/linearizable_read").await) {
-            sleep(ROUND / 2).await;
-        }
+        await_confirmation().await;
         self.volume.rename(LEARNER, PROMOTING)?;
         self.dir.write(SERVED, "")?;
+        // The data was copied to this volume, or the founding was interrupted at its end.
+        if self.volume.contents()?.first_flags.is_none() {
+            self.volume.assign(&[EXISTING.into()])?;
+        }
         if self.volume.has(PROMOTING)? && !self.release.is_replica(self.number) {
             self.promote().await?;
             self.volume.remove(PROMOTING)?;
@@ -361,6 +389,13 @@ impl Pod {
         self.child.start(&mut gateway)?;
         sleep(FORWARDING_TIME).await;
         self.child.stop().await
+    }
+}
+
+/// Waits until the cluster has confirmed the member that runs in this pod.
+pub(super) async fn await_confirmation() {
+    while !is_confirmation(&network::get_own("/readyz/linearizable_read").await) {
+        sleep(ROUND / 2).await;
     }
 }
 

@@ -1,12 +1,16 @@
 //! The files of a member's volume.
 
-use std::fs::{self, File};
+use super::rules::start::Contents;
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 /// The data directory.
 pub(super) const DATA: &str = "data";
-/// The data directory while it is prepared or deleted.
+/// The member's files. Beside them, the data directory can have data that an operator has set aside.
+const MEMBER: &str = "data/member";
+/// A data directory that is being prepared, or a member's files that are being deleted.
 pub(super) const SCRATCH: &str = "data.new";
 /// The snapshot to found the cluster from.
 pub(super) const SNAPSHOT: &str = "restore.db";
@@ -14,7 +18,7 @@ pub(super) const SNAPSHOT: &str = "restore.db";
 pub(super) const LEARNER: &str = "learner";
 /// Exists while the member may have been promoted already, or not yet.
 pub(super) const PROMOTING: &str = "promoting";
-/// Flags for the first start, one on each line. Their presence means that the volume belongs to a member.
+/// Flags for the first start, one on each line. Their presence means that the volume has had a member.
 const FIRST_FLAGS: &str = "first-flags";
 
 /// The directory on which the volume is mounted.
@@ -31,8 +35,9 @@ impl Volume {
         operation(&path).map_err(|error| format!("cannot use {}: {error}", path.display()))
     }
 
-    fn sync(&self) -> io::Result<()> {
-        File::open(&self.0)?.sync_all()
+    /// Makes the creation or removal of a file durable.
+    fn sync(&self, path: &Path) -> io::Result<()> {
+        File::open(path.parent().unwrap_or(&self.0))?.sync_all()
     }
 
     /// Fails if that cannot be determined: a volume that cannot be read is not empty.
@@ -40,8 +45,32 @@ impl Volume {
         self.with(name, Path::try_exists)
     }
 
-    pub(super) fn has_member(&self) -> Result<bool, String> {
-        Ok(self.has(FIRST_FLAGS)? || self.has("data/member")?)
+    /// Returns whether the member has a log or a store, which are directories. A server that is running while its data is
+    /// deleted, or that starts without any, can leave plain files behind.
+    pub(super) fn has_data(&self) -> Result<bool, String> {
+        self.with(MEMBER, |path| {
+            let entries = match fs::read_dir(path) {
+                Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => return Ok(false),
+                entries => entries?,
+            };
+            for entry in entries {
+                if !entry?.file_type()?.is_file() {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        })
+    }
+
+    pub(super) fn contents(&self) -> Result<Contents, String> {
+        let first_flags = self.with(FIRST_FLAGS, |path| match fs::read_to_string(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            text => Ok(Some(text?.lines().map(str::to_owned).collect())),
+        })?;
+        Ok(Contents {
+            has_data: self.has_data()?,
+            first_flags,
+        })
     }
 
     /// Writes a file so that it exists either completely or not at all, and survives a power failure.
@@ -52,15 +81,18 @@ impl Volume {
             file.write_all(text.as_bytes())?;
             file.sync_all()?;
             fs::rename(draft, path)?;
-            self.sync()
+            self.sync(path)
         })
     }
 
     /// Renames a file or a directory, if it exists.
     pub(super) fn rename(&self, from: &str, to: &str) -> Result<(), String> {
-        self.with(from, |path| match fs::rename(path, self.path(to)) {
+        let to = self.path(to);
+        self.with(from, |path| match fs::rename(path, &to) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            result => result.and_then(|()| self.sync()),
+            result => result
+                .and_then(|()| self.sync(&to))
+                .and_then(|()| self.sync(path)),
         })
     }
 
@@ -74,17 +106,9 @@ impl Volume {
             };
             match result {
                 Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-                result => result.and_then(|()| self.sync()),
+                result => result.and_then(|()| self.sync(path)),
             }
         })
-    }
-
-    pub(super) fn first_flags(&self) -> Result<Vec<String>, String> {
-        if !self.has(FIRST_FLAGS)? {
-            return Ok(Vec::new());
-        }
-        let text = self.with(FIRST_FLAGS, |path| fs::read_to_string(path))?;
-        Ok(text.lines().map(str::to_owned).collect())
     }
 
     /// Gives the volume to the member that starts with these flags.
@@ -92,12 +116,21 @@ impl Volume {
         self.write(FIRST_FLAGS, &(flags.join("\n") + "\n"))
     }
 
-    /// Deletes everything but the snapshot. A crash leaves the data directory either whole or gone.
+    /// Moves the member that was prepared in [`SCRATCH`] into the data directory.
+    pub(super) fn install(&self) -> Result<(), String> {
+        self.with(DATA, |path| {
+            DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+            self.sync(path)
+        })?;
+        self.rename(&format!("{SCRATCH}/member"), MEMBER)?;
+        self.remove(SCRATCH)
+    }
+
+    /// Deletes the member, but neither the snapshot nor data that was set aside. A crash leaves it either whole or gone.
     pub(super) fn forget_member(&self) -> Result<(), String> {
         self.remove(SCRATCH)?;
-        self.remove(FIRST_FLAGS)?;
-        self.rename(DATA, SCRATCH)?;
-        [SCRATCH, LEARNER, PROMOTING]
+        self.rename(MEMBER, SCRATCH)?;
+        [SCRATCH, FIRST_FLAGS, LEARNER, PROMOTING]
             .iter()
             .try_for_each(|name| self.remove(name))
     }
@@ -112,8 +145,27 @@ mod tests {
     fn an_unreadable_volume_is_not_empty() {
         let dir = tempfile::tempdir().unwrap();
         let volume = Volume(dir.path().into());
-        assert_eq!(volume.has_member(), Ok(false));
+        assert_eq!(volume.has_data(), Ok(false));
         std::os::unix::fs::symlink(DATA, volume.path(DATA)).unwrap();
-        assert!(volume.has_member().unwrap_err().contains("data/member"));
+        assert!(volume.has_data().unwrap_err().contains("data/member"));
+    }
+
+    /// Fault: a pod starts a server on what is left of deleted data, or deletes the data that an operator has set aside.
+    #[test]
+    fn leftovers_are_no_member_and_data_that_was_set_aside_stays() {
+        let dir = tempfile::tempdir().unwrap();
+        let volume = Volume(dir.path().into());
+        let create = |name| fs::create_dir_all(volume.path(name)).unwrap();
+        create("data/set-aside-1/member/wal");
+        create(MEMBER);
+        volume.write("data/member/history", "").unwrap();
+        assert_eq!(volume.has_data(), Ok(false));
+        volume.forget_member().unwrap();
+        create("data.new/member/wal");
+        volume.install().unwrap();
+        assert_eq!(volume.has_data(), Ok(true));
+        volume.forget_member().unwrap();
+        assert_eq!(volume.has_data(), Ok(false));
+        assert_eq!(volume.has("data/set-aside-1/member/wal"), Ok(true));
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Neither a connection nor a name proves anything. The sidecar of a service mesh accepts connections on every port, and a DNS
 //! cache can lead to a pod that has inherited the address of another. Only a reply that names its sender counts.
+//! An error never proves that a pod or its data is absent.
 
 pub(super) mod release;
 pub(super) mod reply;
@@ -26,6 +27,14 @@ seeded_bugs::declare! {
         OverlooksExtraPods,
         /// Every pod may found the cluster.
         EveryPodFounds,
+        /// The flags of the first start count as a member, although its data is gone.
+        FlagsAreMember,
+        /// The server gets the flags with which its cluster was founded, and founds another one without its data.
+        FoundsAgain,
+        /// A volume that has lost its member may found an empty cluster.
+        UsedVolumeFounds,
+        /// The founder overlooks a pod whose name it cannot look up.
+        FailedLookupHidesPod,
         /// A pod without data joins beside its old member.
         KeepsOldMember,
         /// The data of a voter is deleted when its server fails.
@@ -42,6 +51,14 @@ seeded_bugs::declare! {
         IgnoresPartition,
         /// A failed DNS lookup counts as proof that a pod does not exist.
         FailedLookupIsMissing,
+        /// A DNS server that knows no name of the Kubernetes cluster is believed.
+        AnyDnsIsBelieved,
+        /// Any answer for the Service's name, or none, shows that it has no further pods.
+        AnyServiceListIsComplete,
+        /// A scale-down takes a pod whose name it cannot look up for one without a member.
+        FailedLookupAllowsScaleDown,
+        /// A scale-down believes a DNS cache that is older than the pod.
+        CachedAbsenceIsBelieved,
         /// A scale-down removes the lowest surplus member first.
         RemovesLowestFirst,
     }

@@ -3,12 +3,15 @@
 use super::ChartBug;
 use super::release::Release;
 use seeded_bugs::seeded_bug;
+use std::net::IpAddr;
 
 /// A state that a pod reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum State {
-    /// Its volume has no member.
+    /// Its volume has never had a member.
     Empty,
+    /// Its volume has lost the data of its member.
+    Emptied,
     /// It is being deleted.
     Terminating,
     /// It is not being deleted.
@@ -19,7 +22,7 @@ impl State {
     /// Returns the port on which a pod reports this state.
     pub(crate) fn port(self) -> u16 {
         match self {
-            State::Empty => 2382,
+            State::Empty | State::Emptied => 2382,
             State::Terminating => 2383,
             State::Staying => 2384,
         }
@@ -28,6 +31,7 @@ impl State {
     fn word(self) -> &'static str {
         match self {
             State::Empty => "empty",
+            State::Emptied => "emptied",
             State::Terminating => "terminating",
             State::Staying => "staying",
         }
@@ -76,7 +80,30 @@ pub(crate) enum Lookup {
     Found,
     /// The DNS works, and does not know the name.
     Missing,
+    /// A timeout, a refusal or an error of the server, none of which says anything about the name.
     Failed,
+}
+
+impl Lookup {
+    /// Combines repeated lookups of one name. `control` is the lookup of a name that certainly exists.
+    #[seeded_bug(ChartBug::FailedLookupIsMissing, attempts.contains(&Lookup::Failed) => false)]
+    #[seeded_bug(ChartBug::AnyDnsIsBelieved, control != Lookup::Found => { let _ = control; false })]
+    pub(crate) fn conclude(attempts: &[Lookup], control: Lookup) -> Lookup {
+        if attempts.contains(&Lookup::Found) {
+            Lookup::Found
+        } else if attempts.contains(&Lookup::Failed) || control != Lookup::Found {
+            Lookup::Failed
+        } else {
+            Lookup::Missing
+        }
+    }
+}
+
+/// Returns whether the pods that were found have all addresses of the headless Service. The other pods then have no name,
+/// even if their lookups fail.
+#[seeded_bug(ChartBug::AnyServiceListIsComplete, !service.is_empty() => true)]
+pub(crate) fn are_all_pods(found: &[IpAddr], service: &[IpAddr]) -> bool {
+    !service.is_empty() && service.iter().all(|address| found.contains(address))
 }
 
 /// The result of asking a pod whether its volume is empty.
@@ -88,12 +115,16 @@ pub(crate) struct VolumeProbe {
 }
 
 impl VolumeProbe {
-    /// Returns whether this very pod has reported an empty volume.
+    /// Returns whether this very pod has reported a volume without data.
     #[seeded_bug(ChartBug::OpenPortIsEmpty, if self.answer == Answer::Silent { return true })]
     #[seeded_bug(ChartBug::UnnamedPodIsEmpty, if self.lookup == Lookup::Missing { return true })]
-    #[seeded_bug(ChartBug::AnyPodReplies, reporter == Some(self.pod) => reporter.is_some())]
     pub(crate) fn is_empty(&self, release: &Release) -> bool {
-        let reporter = self.answer.reporter(release, State::Empty);
+        self.reports(release, State::Empty) || self.reports(release, State::Emptied)
+    }
+
+    #[seeded_bug(ChartBug::AnyPodReplies, reporter == Some(self.pod) => reporter.is_some())]
+    pub(crate) fn reports(&self, release: &Release, state: State) -> bool {
+        let reporter = self.answer.reporter(release, state);
         reporter == Some(self.pod)
     }
 }

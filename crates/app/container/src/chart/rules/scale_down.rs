@@ -4,6 +4,10 @@ use super::ChartBug;
 use super::release::{Member, Release};
 use super::reply::{Lookup, VolumeProbe};
 use seeded_bugs::seeded_bug;
+use std::time::Duration;
+
+/// Time for which CoreDNS, as kubeadm configures it, can deny the name of a new pod.
+const DNS_CACHE_TIME: Duration = Duration::from_secs(30);
 
 /// The next step of the hook.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,23 +22,49 @@ pub(crate) enum Step {
     ProceedWithoutQuorum,
     /// There is no quorum, and this surplus pod may have a running member.
     WaitFor(u32),
+    /// There is no quorum, and the surplus pods seem to have no running member. A DNS cache may still hide one.
+    WaitForDns,
 }
 
-/// Decides for a release that is to shrink to `release.replicas` pods. `probes` must cover all pods beyond those.
-#[seeded_bug(ChartBug::RemovesLowestFirst, surplus.max() => surplus.min())]
-#[seeded_bug(ChartBug::FailedLookupIsMissing, probe.lookup != Lookup::Missing => probe.lookup == Lookup::Found)]
-pub(crate) fn step(release: &Release, members: Option<&[Member]>, probes: &[VolumeProbe]) -> Step {
-    if let Some(members) = members {
-        let with_pods = members.iter().filter_map(|member| Some((member.pod?, member.id)));
-        let surplus = with_pods.filter(|(pod, _)| *pod >= release.replicas);
-        // A removed pod forwards its clients to lower ones, so those must go later.
-        return surplus
-            .max()
-            .map_or(Step::Proceed, |(pod, id)| Step::Remove { pod, id });
-    }
-    let mut surplus = probes.iter().filter(|probe| probe.pod >= release.replicas);
-    match surplus.find(|probe| probe.lookup != Lookup::Missing && !probe.is_empty(release)) {
-        Some(probe) => Step::WaitFor(probe.pod),
-        None => Step::ProceedWithoutQuorum,
+/// A scale-down in progress.
+#[derive(Default)]
+pub(crate) struct ScaleDown {
+    /// Time since which no surplus pod has seemed to have a running member.
+    harmless_since: Option<Duration>,
+}
+
+impl ScaleDown {
+    /// Decides for a release that is to shrink to `release.replicas` pods. `probes` must cover all pods beyond those, and
+    /// `now` is the time at which they were sent.
+    #[seeded_bug(ChartBug::RemovesLowestFirst, surplus.max() => surplus.min())]
+    #[seeded_bug(ChartBug::FailedLookupAllowsScaleDown, probe.lookup != Lookup::Missing => probe.lookup == Lookup::Found)]
+    #[seeded_bug(ChartBug::CachedAbsenceIsBelieved, now > since + DNS_CACHE_TIME => true)]
+    pub(crate) fn step(
+        &mut self,
+        now: Duration,
+        release: &Release,
+        members: Option<&[Member]>,
+        probes: &[VolumeProbe],
+    ) -> Step {
+        let since = self.harmless_since.take().unwrap_or(now);
+        if let Some(members) = members {
+            let with_pods = members.iter().filter_map(|member| Some((member.pod?, member.id)));
+            let surplus = with_pods.filter(|(pod, _)| *pod >= release.replicas);
+            // A removed pod forwards its clients to lower ones, so those must go later.
+            return surplus
+                .max()
+                .map_or(Step::Proceed, |(pod, id)| Step::Remove { pod, id });
+        }
+        let mut surplus = probes.iter().filter(|probe| probe.pod >= release.replicas);
+        if let Some(probe) = surplus.find(|probe| probe.lookup != Lookup::Missing && !probe.is_empty(release))
+        {
+            return Step::WaitFor(probe.pod);
+        }
+        self.harmless_since = Some(since);
+        if now > since + DNS_CACHE_TIME {
+            Step::ProceedWithoutQuorum
+        } else {
+            Step::WaitForDns
+        }
     }
 }

@@ -1,12 +1,67 @@
 //! How a pod gets a member, and when it gives one up. A pod whose volume has a member starts it without asking anybody.
+//!
+//! A cluster is founded once. [`Step::Found`] is the only permission to do so, and it is never stored: the pod creates the
+//! data in private, and the server that others can reach is never allowed to found anything.
 
 use super::ChartBug;
 use super::release::{Member, Release};
-use super::reply::{Lookup, VolumeProbe};
+use super::reply::{Lookup, State, VolumeProbe};
 use seeded_bugs::seeded_bug;
 
 /// The pod that founds the cluster.
 pub(crate) const FOUNDER: u32 = 0;
+/// The flag that keeps a server without data from founding a cluster.
+pub(crate) const EXISTING: &str = "--initial-cluster-state=existing";
+
+/// What a pod finds on its volume.
+#[derive(Clone, Default, Debug)]
+pub(crate) struct Contents {
+    /// Whether the data directory has a log or a store.
+    pub has_data: bool,
+    /// The flags with which the last member of this volume first started, if it has had one.
+    pub first_flags: Option<Vec<String>>,
+}
+
+impl Contents {
+    /// Returns the state that the pod reports, or `None` if it has a member to start.
+    #[seeded_bug(ChartBug::FlagsAreMember, self.has_data => _ || self.first_flags.is_some())]
+    pub(crate) fn vacancy(&self) -> Option<State> {
+        if self.has_data {
+            None
+        } else if self.first_flags.is_some() {
+            Some(State::Emptied)
+        } else {
+            Some(State::Empty)
+        }
+    }
+
+    /// Returns the server's flags about its cluster. The last one overrides the `new` that charts up to 0.5 have stored, and
+    /// that is also the server's default.
+    #[seeded_bug(ChartBug::FoundsAgain, flags.push(..) => flags.reserve(0))]
+    pub(crate) fn cluster_flags(&self) -> Vec<String> {
+        let mut flags = self.first_flags.clone().unwrap_or_default();
+        flags.push(EXISTING.into());
+        flags
+    }
+}
+
+/// A pod without data.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EmptyPod {
+    pub number: u32,
+    /// Whether its volume has had a member.
+    pub is_emptied: bool,
+    pub source: Source,
+}
+
+/// Where a new cluster would get its data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Source {
+    Nothing,
+    ContinuousBackup,
+    /// An operator copies a snapshot to the volume, and thereby asks for one founding.
+    Snapshot,
+}
 
 /// The next step of a pod with an empty volume.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -20,33 +75,52 @@ pub(crate) enum Step {
     WaitForFounder,
     /// This pod may have data, in a cluster that is only unreachable for now.
     WaitFor(u32),
+    /// No pod has data, but the volume of this one shows that a cluster has existed. Its clients must not get an empty store.
+    WaitForOperator(u32),
 }
 
 /// Decides for a pod with an empty volume. `members` is the list of a member with a quorum, if one has answered.
 #[seeded_bug(ChartBug::KeepsOldMember, Step::Replace(..) => { let _ = old; Step::Join })]
-#[seeded_bug(ChartBug::EveryPodFounds, own != FOUNDER => false)]
-#[seeded_bug(ChartBug::OverlooksExtraPods, probe.lookup == Lookup::Found => false)]
-pub(crate) fn step(release: &Release, own: u32, members: Option<&[Member]>, probes: &[VolumeProbe]) -> Step {
+#[seeded_bug(ChartBug::EveryPodFounds, own.number != FOUNDER => false)]
+#[seeded_bug(ChartBug::OverlooksExtraPods, may_exist(..) => { let _ = may_exist; false })]
+#[seeded_bug(ChartBug::FailedLookupHidesPod, own.source != Source::Snapshot => false)]
+#[seeded_bug(ChartBug::UsedVolumeFounds, own.source == Source::Nothing => false)]
+pub(crate) fn step(
+    release: &Release,
+    own: EmptyPod,
+    members: Option<&[Member]>,
+    probes: &[VolumeProbe],
+) -> Step {
     if let Some(members) = members {
-        return match members.iter().find(|member| member.pod == Some(own)) {
+        return match members.iter().find(|member| member.pod == Some(own.number)) {
             Some(old) => Step::Replace(old.id),
             None => Step::Join,
         };
     }
-    if own != FOUNDER {
+    if own.number != FOUNDER {
         return Step::WaitForFounder;
     }
     // Only the DNS tells of pods that `kubectl scale` has added.
-    let named = probes.iter().filter(|probe| probe.lookup == Lookup::Found);
-    let mut pods = (0..release.replicas).chain(named.map(|probe| probe.pod));
+    let may_exist = |lookup| match lookup {
+        Lookup::Found => true,
+        Lookup::Missing => false,
+        Lookup::Failed => own.source != Source::Snapshot,
+    };
+    let extra = probes.iter().filter(|probe| may_exist(probe.lookup));
+    let mut pods = (0..release.replicas).chain(extra.map(|probe| probe.pod));
     let is_empty = |pod| {
         probes
             .iter()
             .any(|probe| probe.pod == pod && probe.is_empty(release))
     };
-    match pods.find(|pod| *pod != own && !is_empty(*pod)) {
-        Some(pod) => Step::WaitFor(pod),
-        None => Step::Found,
+    if let Some(pod) = pods.find(|pod| *pod != own.number && !is_empty(*pod)) {
+        return Step::WaitFor(pod);
+    }
+    let other = probes.iter().find(|probe| probe.reports(release, State::Emptied));
+    let emptied = own.is_emptied.then_some(own.number);
+    match emptied.or(other.map(|probe| probe.pod)) {
+        Some(pod) if own.source == Source::Nothing => Step::WaitForOperator(pod),
+        _ => Step::Found,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Models of a release behind an unreliable network. They know the true state of every pod, give the rules only the bytes that
 //! a pod would receive, and check the consequences of each decision.
 
+mod lifetime;
 mod stop;
 mod volumes;
 
@@ -126,6 +127,7 @@ seeded_bugs::test_detection!(seeded_bugs_are_found, ChartBug, || {
         volumes::scale_downs,
         volumes::empty_pods,
         stop::deletions,
+        lifetime::releases,
     ];
     models.iter().any(|model| model().is_err())
 });

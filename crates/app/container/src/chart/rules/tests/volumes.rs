@@ -1,9 +1,10 @@
 //! Every state of a small release in which a pod has an empty volume, or is scaled away.
 
 use super::super::reply::{Lookup, State, VolumeProbe};
-use super::super::start::{AfterExit, Exit, Step, after_exit};
+use super::super::start::{AfterExit, EmptyPod, Exit, Source, Step, after_exit};
 use super::super::{scale_down, start};
 use super::*;
+use std::time::Duration;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Pod {
@@ -90,16 +91,21 @@ impl World {
 
     fn check_empty_pod(&self, own: u32) -> Verdict {
         let probes = self.probes();
-        // Nobody can know of a pod that `kubectl scale` has added if the DNS does not have it.
+        // Nobody can know of a pod that `kubectl scale` has added if it has no name.
         if probes[self.replicas as usize..]
             .iter()
-            .any(|probe| probe.lookup != Lookup::Found)
+            .any(|probe| probe.lookup == Lookup::Missing)
         {
             return Ok(());
         }
+        let new_pod = |number| EmptyPod {
+            number,
+            is_emptied: false,
+            source: Source::Nothing,
+        };
         let step = start::step(
             &release(self.replicas),
-            own,
+            new_pod(own),
             self.member_list().as_deref(),
             &probes,
         );
@@ -108,8 +114,8 @@ impl World {
             Step::Found => {
                 ensure(is_new, "founds a cluster beside data", self)?;
                 let mut others = (0..3).filter(|other| *other != own);
-                let has_rival =
-                    others.any(|other| start::step(&release(3), other, None, &probes) == Step::Found);
+                let has_rival = others
+                    .any(|other| start::step(&release(3), new_pod(other), None, &probes) == Step::Found);
                 ensure(!has_rival, "two pods found a cluster", self)
             }
             Step::Replace(id) => ensure(id == FIRST_ID + u64::from(own), "removes a wrong member", self),
@@ -117,7 +123,7 @@ impl World {
                 ensure(self.has_quorum(), "joins another cluster", self)?;
                 ensure(!self.members.contains(&own), "has two members", self)
             }
-            Step::WaitFor(_) | Step::WaitForFounder => {
+            Step::WaitFor(_) | Step::WaitForFounder | Step::WaitForOperator(_) => {
                 let could_act = self.has_quorum() || (is_new && own == 0);
                 ensure(!(could_act && self.is_all_reachable()), "waits for nothing", self)
             }
@@ -125,8 +131,11 @@ impl World {
     }
 
     fn check_scale_down(mut self) -> Verdict {
+        let mut hook = scale_down::ScaleDown::default();
+        let mut now = Duration::ZERO;
         loop {
-            let step = scale_down::step(
+            let step = hook.step(
+                now,
                 &release(self.replicas),
                 self.member_list().as_deref(),
                 &self.probes(),
@@ -145,6 +154,7 @@ impl World {
                 scale_down::Step::ProceedWithoutQuorum => {
                     return ensure(!stops_member, "stops a member", &self);
                 }
+                scale_down::Step::WaitForDns => now += Duration::from_secs(20),
                 scale_down::Step::WaitFor(_) => {
                     let mut surplus_pods = self.each().skip(self.replicas as usize);
                     let is_harmless =
