@@ -58,6 +58,31 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- regexReplaceAll "[^A-Za-z0-9._-]" $tag "_" | trunc 63 | trimAll "._-" }}
 {{- end }}
 
+{{/* The release that the tag names, such as 0.5. Empty for any other tag, and for a digest without a tag. */}}
+{{- define "quorate.imageRelease" -}}
+{{- $isDigest := contains "@" (include "quorate.image" .) }}
+{{- $tag := .Values.image.tag | default (ternary "" .Chart.AppVersion $isDigest) }}
+{{- regexFind `^v?0\.[0-9]+\b` $tag | trimPrefix "v" }}
+{{- end }}
+
+{{- define "quorate.oldImageWarning" -}}
+WARNING: the image is 0.4 or older. It keeps an existing cluster running, but cannot found or restore one with this chart. Upgrade it now, so that you can recover from a disaster.
+{{- end }}
+
+{{- define "quorate.scriptsDigest" -}}
+{{ printf "%s%s" (.Files.Get "files/common.sh") (.Files.Get "files/start.sh") | sha256sum | trunc 16 }}
+{{- end }}
+
+{{/* Not empty if an upgrade must run the image to learn its age. Only one that restarts the pods anyway does. */}}
+{{- define "quorate.checksImage" -}}
+{{- $old := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.fullname" .) }}
+{{- if and .Release.IsUpgrade $old (not (include "quorate.imageRelease" .)) }}
+{{- $pod := $old.spec.template }}
+{{- $digest := dig "metadata" "annotations" "quorate/scripts" "" $pod }}
+{{- if or (ne (first $pod.spec.containers).image (include "quorate.image" .)) (ne $digest (include "quorate.scriptsDigest" .)) }}yes{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* The label `job` of the members' metrics. Alerts count the members of a job, so each release needs its own. */}}
 {{- define "quorate.job" -}}
 {{ .Values.monitoring.job | default (printf "quorate/%s/%s" .Release.Namespace (include "quorate.fullname" .)) }}

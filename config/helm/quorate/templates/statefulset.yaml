@@ -23,7 +23,7 @@ spec:
         {{- include "quorate.memberLabels" . | nindent 8 }}
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
-        quorate/scripts: {{ printf "%s%s" (.Files.Get "files/common.sh") (.Files.Get "files/start.sh") | sha256sum | trunc 16 | quote }}
+        quorate/scripts: {{ include "quorate.scriptsDigest" . | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       serviceAccountName: {{ include "quorate.serviceAccount" . }}

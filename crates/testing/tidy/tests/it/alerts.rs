@@ -36,3 +36,29 @@ fn every_alert_links_to_its_runbook() {
         .collect();
     assert_eq!(links, expected);
 }
+
+/// Fault: the chart has outdated alerts. It cannot link to them, because it is copied and packaged by itself.
+#[test]
+fn the_chart_has_a_copy_of_the_alerts() {
+    let (original, copy) = (
+        "config/prometheus/alerts.yml",
+        "config/helm/quorate/files/alerts.yml",
+    );
+    assert!(read(original) == read(copy), "run: cp {original} {copy}");
+}
+
+/// Fault: a clone on Windows, or a copy of the chart's directory, lacks a file or has a dead link.
+#[test]
+fn the_chart_has_no_link_that_leaves_it() {
+    let files = crate::files();
+    let chart = Vec::from_iter(files.iter().filter(|file| file.starts_with("config/helm")));
+    assert!(!chart.is_empty());
+    for file in chart {
+        let has_link = crate::read(file).is_some_and(|text| text.contains("](../"));
+        assert!(
+            !has_link && !crate::root().join(file).is_symlink(),
+            "{}",
+            file.display()
+        );
+    }
+}
