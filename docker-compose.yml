@@ -6,9 +6,11 @@
 # The first start compiles Quorate. Afterwards:
 #
 #   etcd clients   localhost:2379, localhost:22379, localhost:32379
+#   web console    http://localhost:12379/console
 #   Grafana        http://localhost:3000
 #   Prometheus     http://localhost:9090
 #
+# After a `git pull`, or a change of the alerts or the dashboard, add --build.
 # There is no password, so the ports are open to this machine only. QUORATE_BIND=0.0.0.0 opens them to others.
 # QUORATE_PROFILE=quick compiles faster, for a slower server. `docker compose up node1 node2 node3` leaves monitoring out.
 # `docker compose --profile replica up -d --wait` adds a replica at localhost:42379. `down` then needs the profile too.
@@ -18,10 +20,15 @@ x-member: &member
   image: ${QUORATE_IMAGE:-quorate:local}
   restart: unless-stopped
   stop_grace_period: 30s
+  # As in the image. Podman drops the image's own check.
+  healthcheck: {test: [CMD, quorate-health], interval: 10s, timeout: 5s, start_period: 30s, retries: 3}
 
 x-environment: &environment
   ETCD_INITIAL_CLUSTER: node1=http://node1:2380,node2=http://node2:2380,node3=http://node3:2380
   ETCD_INITIAL_CLUSTER_TOKEN: quorate-compose
+  # A new cluster needs all three members, so two that have lost their volumes cannot start empty while the third is down. A
+  # member without data rejoins by itself.
+  ETCD_TARGET_VOTERS: "3"
   ETCD_AUTO_COMPACTION_RETENTION: 1h
   ETCD_LOG_FORMAT: console
   # rocksdb, the default, or fjall. After a change, each member converts its store when it starts.
@@ -29,6 +36,8 @@ x-environment: &environment
   QUORATE_CONVERT_STORE: "true"
   # One for the replica, and one for the replacement of a voter.
   ETCD_MAX_LEARNERS: "2"
+
+x-monitoring-check: &monitoring-check {interval: 5s, timeout: 5s, start_period: 3m, retries: 3}
 
 services:
   node1:
@@ -44,7 +53,8 @@ services:
       ETCD_NAME: node1
       ETCD_ADVERTISE_CLIENT_URLS: http://node1:2379
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://node1:2380
-    ports: ["${QUORATE_BIND:-127.0.0.1}:2379:2379"]
+    # The second port is that of scripts/cluster, so that the manual's links work with both.
+    ports: ["${QUORATE_BIND:-127.0.0.1}:2379:2379", "${QUORATE_BIND:-127.0.0.1}:12379:2379"]
     volumes: ["node1:/var/lib/etcd"]
 
   node2:
@@ -87,27 +97,27 @@ services:
     volumes: ["replica1:/var/lib/etcd"]
 
   prometheus:
-    image: prom/prometheus:v3.5.0
+    build: config/prometheus
     restart: unless-stopped
     command: ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/prometheus"]
+    healthcheck:
+      <<: *monitoring-check
+      test: [CMD, wget, -q, -Y, "off", -O, /dev/null, "http://127.0.0.1:9090/-/ready"]
     ports: ["${QUORATE_BIND:-127.0.0.1}:9090:9090"]
-    volumes:
-      - ./config/prometheus/prometheus.yml:/etc/prometheus/prometheus.yml:ro
-      - ./config/prometheus/alerts.yml:/etc/prometheus/alerts.yml:ro
-      - prometheus:/prometheus
+    volumes: ["prometheus:/prometheus"]
 
   grafana:
-    image: grafana/grafana:12.1.1
+    build: config/grafana
     restart: unless-stopped
     depends_on: [prometheus]
+    healthcheck:
+      <<: *monitoring-check
+      test: [CMD, wget, -q, -Y, "off", -O, /dev/null, "http://127.0.0.1:3000/api/health"]
     ports: ["${QUORATE_BIND:-127.0.0.1}:3000:3000"]
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: "true"
-      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/quorate.json
-    volumes:
-      - ./config/grafana/provisioning:/etc/grafana/provisioning:ro
-      - ./config/grafana/dashboards:/var/lib/grafana/dashboards:ro
-      - grafana:/var/lib/grafana
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/quorate.json
+    volumes: ["grafana:/var/lib/grafana"]
 
 volumes:
   node1:
