@@ -23,8 +23,6 @@ mod watch;
 mod watch_memory;
 mod watch_permissions;
 
-#[cfg(feature = "console")]
-pub(crate) use self::console::{PreviewQueue, QueryThread};
 pub(crate) use self::console::{Recording, member_status, observations_for_peer};
 pub(crate) use kv::{reads_one_key, returns_many_values, returns_values, unexpected_response};
 pub(crate) use snapshot::SNAPSHOTS_MAX;

@@ -8,16 +8,20 @@ pub(crate) mod health;
 pub(crate) mod library;
 pub(crate) mod metrics;
 pub(crate) mod opening;
+#[cfg(feature = "console")]
+pub(crate) mod preview_queue;
+#[cfg(feature = "console")]
+pub(crate) mod query_thread;
 pub(crate) mod quorum_loss;
 pub(crate) mod recorded;
 pub(crate) mod refused_calls;
 pub(crate) mod rpc_thread;
 pub(crate) mod slow_requests;
+#[cfg(feature = "console")]
+pub(crate) mod turns;
 
 use crate::http::discovery::waiters::Waiters;
 use crate::options::{MoreOptions, Options};
-#[cfg(feature = "console")]
-use crate::services::{PreviewQueue, QueryThread};
 use crate::transport::client::Phase;
 use accounting::Accounting;
 use admission::memory::MemoryAccount;
@@ -55,9 +59,9 @@ pub(crate) struct Shared {
     pub discovery_waiters: Waiters,
     /// Runs the queries of the console.
     #[cfg(feature = "console")]
-    pub queries: QueryThread,
+    pub queries: query_thread::QueryThread,
     #[cfg(feature = "console")]
-    pub previews: PreviewQueue,
+    pub previews: preview_queue::PreviewQueue,
     /// Keeps the recent past for the console.
     pub recorder: Recorder,
     pub(crate) load: attribution::LoadMeter,

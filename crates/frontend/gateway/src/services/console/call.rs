@@ -1,11 +1,11 @@
 //! The one way in which the member runs a query of the console: it checks the caller, charges the memory to the caller's
 //! connection, and runs one slice at a time.
 
-use super::turns::Client;
 use crate::messages::responses::Responses;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
 use crate::shared::caller::Credentials;
+use crate::shared::turns::Client;
 use crate::status::{rejected, status};
 use admission::memory::{Charge, ConnectionMemory};
 use console::pb::{Change, RevisionTime, SearchRequest};

@@ -4,22 +4,14 @@
 #[cfg(feature = "console")]
 mod call;
 mod faults;
-#[cfg(feature = "console")]
-mod preview_queue;
-#[cfg(feature = "console")]
-mod query_thread;
 mod recorder;
 mod revision_times;
 mod saved_authors;
 mod status;
-#[cfg(feature = "console")]
-mod turns;
 
 pub(crate) use self::attribution::observations_for_peer;
 pub(crate) use recorder::Recording;
 pub(crate) use status::member_status;
-#[cfg(feature = "console")]
-pub(crate) use {preview_queue::PreviewQueue, query_thread::QueryThread};
 
 use super::range_stream::read_error;
 use crate::messages::grpc_body::GrpcBody;

@@ -2,9 +2,9 @@
 //! parses the file.
 
 use crate::services::console::call::Call;
-use crate::services::console::query_thread::lower_priority;
 use crate::services::rehearsal;
 use crate::shared::Shared;
+use crate::shared::query_thread::lower_priority;
 use crate::status::{rejected, status};
 use admission::memory::Charge;
 use attribution::pb;

@@ -67,7 +67,7 @@ fn start() -> Sender<Job> {
 }
 
 /// Lets the calling thread, and the processes that it starts, give way to puts and reads.
-pub(super) fn lower_priority() {
+pub(crate) fn lower_priority() {
     // Without permission to change the priority, queries only slow other work more.
     let _ = setpriority_process(Some(rustix::thread::gettid()), PRIORITY);
 }
