@@ -313,8 +313,8 @@ impl Running {
         if config.features.is_enabled("InitialCorruptCheck")
             && let Err(error) = node.check_initial_corruption().await
         {
-            let what = "initial corruption check failed; run `quorateutl member set-aside`, remove the member from the \
-                        cluster and add it again, and start it with --initial-cluster-state=existing";
+            let what = "initial corruption check failed; to rebuild this member, run `quorateutl member set-aside`, \
+                        remove it from the cluster and add it again, and start it with --initial-cluster-state=existing";
             return Err(failure(node, error, what));
         }
         crate::data::root_password::reset(config.data_dir.clone(), node).await;

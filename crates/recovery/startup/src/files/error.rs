@@ -6,6 +6,10 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
+/// How to replace a member. Without the flag, the first member of a cluster would found a second one from its old settings.
+pub(crate) const REJOIN: &str = "run `quorateutl member set-aside`, remove the member from the cluster and add it again, and \
+     start it with --initial-cluster-state=existing";
+
 /// Reason why a data directory cannot be used or converted.
 #[derive(Debug, Error)]
 #[non_exhaustive]

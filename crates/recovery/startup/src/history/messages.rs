@@ -3,10 +3,7 @@
 use super::conflict::Conflict;
 use super::profile::Profile;
 use crate::files::Layout;
-
-/// How to replace a member. Without the flag, the first member of a cluster would found a second one from its old settings.
-pub(crate) const REJOIN: &str = "run `quorateutl member set-aside`, remove the member from the cluster and add it again, and \
-     start it with --initial-cluster-state=existing";
+use crate::files::error::REJOIN;
 
 /// Returns the command that keeps the history of this member.
 pub(crate) fn keep_command(layout: &Layout) -> String {

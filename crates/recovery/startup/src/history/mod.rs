@@ -28,7 +28,7 @@ pub use file::has_had_quorum_with;
 pub(crate) use file::{Descent, History, listed_digest, load, load_hints, store, store_hints};
 pub(crate) use gate::Gate;
 pub(crate) use guard::{Guard, Target};
-pub(crate) use messages::{REJOIN, keep_command};
+pub(crate) use messages::keep_command;
 pub(crate) use objection::{Founders, Objection, token_digest};
 pub use profile::Profile;
 pub(crate) use profile::{Origin, overlap, unnamed};

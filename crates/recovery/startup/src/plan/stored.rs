@@ -2,8 +2,9 @@
 
 use super::{Entry, Facts, Step, Stored};
 use crate::Refusal;
+use crate::files::error::REJOIN;
 use crate::history::promotion::can_follow;
-use crate::history::{Conflict, Profile, REJOIN, judge, keep_command, overlap, refuses_force};
+use crate::history::{Conflict, Profile, judge, keep_command, overlap, refuses_force};
 use crate::{Answer, Settings};
 use membership::Member;
 

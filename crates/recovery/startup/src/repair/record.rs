@@ -1,8 +1,8 @@
 //! The file `member/repair`: the state of the last repair, as JSON with a checksum.
 
+use crate::files::error::REJOIN;
 use crate::files::json;
 use crate::files::layout::{FETCHED, Layout, store_number};
-use crate::history::REJOIN;
 use crate::repair::error::At;
 use crate::repair::{Damage, Error, Phase, Result};
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,7 @@ impl Record {
             return Ok(None);
         }
         Err(Error::Local(format!(
-            "{} is unreadable ({error}), and a repair was interrupted; {REJOIN}",
+            "{} is unreadable ({error}), and a repair was interrupted. To rebuild this member, {REJOIN}",
             path.display()
         )))
     }

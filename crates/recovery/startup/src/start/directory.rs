@@ -3,12 +3,11 @@
 use crate::data_dir::open::State;
 use crate::data_dir::{DataDir, Identity, Options, Staging, StoreOpener, placeholder};
 use crate::files::disk::open_existing;
-use crate::files::error::{At, fail, unreadable_log};
+use crate::files::error::{At, REJOIN, fail, unreadable_log};
 use crate::files::{Disk, Error, Layout, Result};
 use crate::founding::{self, FoundingId, Record, Stage, Start};
 use crate::history::{
-    Descent, History, Kept, Origin, Profile, Promotion, REJOIN, Superseded, load, load_hints, overlap,
-    unnamed,
+    Descent, History, Kept, Origin, Profile, Promotion, Superseded, load, load_hints, overlap, unnamed,
 };
 use crate::plan::{Directory, Empty, Entry, Stored};
 use crate::{Settings, repair};
@@ -129,7 +128,8 @@ pub(crate) fn inspect(
             rebuilt
         }
         Err(error) if !settings.force_new_cluster => fail!(
-            "cannot read {}; {REJOIN}, or continue from its data with --force-new-cluster: {error}",
+            "cannot read {}: {error}. To rebuild this member, {REJOIN}. To continue from its data instead, use \
+             --force-new-cluster",
             layout.founding().display()
         ),
         record => record.ok().flatten(),
