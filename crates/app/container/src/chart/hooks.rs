@@ -39,7 +39,7 @@ pub(super) async fn pre_stop() -> Result<(), String> {
         match Metrics::parse(&network::get_own("/metrics").await) {
             Some(metrics) if metrics.is_learner => break,
             Some(metrics) if metrics.has_leader => {
-                if may_stop(&release, pod, &access, &metrics).await || is_uninstalled(&release, pod).await {
+                if may_stop(&release, pod, &access, &metrics).await || is_uninstalled(&release).await {
                     break;
                 }
                 leaderless = 0;
@@ -73,10 +73,10 @@ async fn may_stop(release: &Release, pod: u32, access: &Access, metrics: &Metric
     view.may_stop()
 }
 
-/// The headless Service and its pods have names as long as that Service exists.
-async fn is_uninstalled(release: &Release, pod: u32) -> bool {
+/// The headless Service has a name as long as it exists and has a pod.
+async fn is_uninstalled(release: &Release) -> bool {
     network::look_up(release, &release.domain).await == Lookup::Missing
-        && network::look_up(release, &release.host(pod)).await == Lookup::Missing
+        && network::knows_kubernetes(release).await
 }
 
 /// Removes the members whose pods a scale-down is about to delete. An error makes Helm abort the change.

@@ -49,6 +49,13 @@ async fn look_up_absolute(host: &str) -> Lookup {
     resolve(format!("{host}.")).await.err().unwrap_or(Lookup::Found)
 }
 
+/// Returns whether the DNS has a name that exists in every Kubernetes cluster.
+pub(super) async fn knows_kubernetes(release: &Release) -> bool {
+    let cluster_domain = release.domain.splitn(4, '.').last().unwrap_or_default();
+    let name = format!("kubernetes.default.svc.{cluster_domain}");
+    look_up_absolute(&name).await == Lookup::Found || address_of(&name).await.is_some()
+}
+
 /// Looks up a name of the release.
 pub(super) async fn look_up(release: &Release, host: &str) -> Lookup {
     if address_of(host).await.is_some() {
@@ -58,12 +65,8 @@ pub(super) async fn look_up(release: &Release, host: &str) -> Lookup {
     while attempts.len() < DENIALS && attempts.iter().all(|attempt| *attempt == Lookup::Missing) {
         attempts.push(look_up_absolute(host).await);
     }
-    // Every Kubernetes cluster has this name.
-    let cluster_domain = release.domain.splitn(4, '.').last().unwrap_or_default();
-    let api_server = format!("kubernetes.default.svc.{cluster_domain}");
-    let knows_cluster = look_up_absolute(&api_server).await == Lookup::Found
-        || address_of(&release.host(FOUNDER)).await.is_some()
-        || address_of(&api_server).await.is_some();
+    // A pod finds its own name in /etc/hosts, so the founder needs no more than the denials.
+    let knows_cluster = address_of(&release.host(FOUNDER)).await.is_some() || knows_kubernetes(release).await;
     let control = if knows_cluster {
         Lookup::Found
     } else {
