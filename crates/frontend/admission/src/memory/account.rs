@@ -163,11 +163,15 @@ impl MemoryAccount {
             return true;
         }
         let mut limit = self.limit();
-        if let Some(headroom) = self.headroom.get()
-            && !matches!(claim, Claim::Call | Claim::FurtherCall)
-        {
-            let own = ledger.connections.get(&id).map_or(0, |entry| entry.reserved);
-            limit = headroom.lower(limit, held, own, now);
+        if let Some(headroom) = self.headroom.get() {
+            if !matches!(claim, Claim::Call | Claim::FurtherCall) {
+                let own = ledger.connections.get(&id).map_or(0, |entry| entry.reserved);
+                limit = headroom.lower(limit, held, own, now);
+            } else if headroom.is_used_up(held, now) && ledger.open_calls() * CALL_BYTES > limit / 4 {
+                // The charge for a call is only an estimate, so thousands of them must not decide the member's fate.
+                self.saturation.reach(Limit::Memory);
+                return false;
+            }
         }
         // Calls such as watches never end by themselves, and must leave room for the data that they wait for.
         if held.saturating_add(more) > limit && !matches!(claim, Claim::Spare | Claim::FurtherCall) {
@@ -284,6 +288,13 @@ impl Ledger {
     fn call_bytes(&self) -> usize {
         let calls = self.connections.values().map(|entry| entry.activity.many_calls());
         calls.sum::<usize>() * CALL_BYTES
+    }
+
+    fn open_calls(&self) -> usize {
+        self.connections
+            .values()
+            .map(|entry| entry.activity.open_calls())
+            .sum()
     }
 
     fn holdings(&self, requester: u64, now: Instant) -> Vec<Holding> {

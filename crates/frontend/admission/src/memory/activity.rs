@@ -176,9 +176,13 @@ impl Activity {
         }
     }
 
+    pub(super) fn open_calls(&self) -> usize {
+        self.open_calls.load(Ordering::Relaxed)
+    }
+
     /// Returns the number of open calls if they are many, and otherwise 0.
     pub(super) fn many_calls(&self) -> usize {
-        let open = self.open_calls.load(Ordering::Relaxed);
+        let open = self.open_calls();
         if open > FEW_CALLS { open } else { 0 }
     }
 

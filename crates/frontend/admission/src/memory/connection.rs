@@ -30,12 +30,27 @@ pub(super) const CALL_BYTES: usize = 8 << 10;
 pub const SMALL_BYTES: usize = 4 << 10;
 
 /// Charge for one open call.
-pub struct CallCharge(Arc<ConnectionMemory>);
+pub struct CallCharge {
+    connection: Arc<ConnectionMemory>,
+    bytes: usize,
+}
+
+impl CallCharge {
+    /// Also charges a part of the request that the call keeps while it waits, unless that part is small.
+    #[doc(hidden)]
+    pub fn add(&mut self, bytes: usize) -> Result<(), Status> {
+        if bytes >= SMALL_BYTES {
+            self.connection.take(bytes, self.connection.call_claim())?;
+            self.bytes += bytes;
+        }
+        Ok(())
+    }
+}
 
 impl Drop for CallCharge {
     fn drop(&mut self) {
-        self.0.give_back(CALL_BYTES);
-        self.0.activity.end_call();
+        self.connection.give_back(self.bytes);
+        self.connection.activity.end_call();
     }
 }
 
@@ -127,13 +142,19 @@ impl ConnectionMemory {
 
     /// Charges the state of a call, and its messages of less than [`SMALL_BYTES`].
     pub fn start_call(self: &Arc<Self>) -> Result<CallCharge, Status> {
-        let claim = match self.activity.many_calls() {
+        self.take(CALL_BYTES, self.call_claim())?;
+        self.activity.begin_call();
+        Ok(CallCharge {
+            connection: Arc::clone(self),
+            bytes: CALL_BYTES,
+        })
+    }
+
+    fn call_claim(&self) -> Claim {
+        match self.activity.many_calls() {
             0 => Claim::Call,
             _ => Claim::FurtherCall,
-        };
-        self.take(CALL_BYTES, claim)?;
-        self.activity.begin_call();
-        Ok(CallCharge(Arc::clone(self)))
+        }
     }
 
     /// Closes the connection and returns its memory.

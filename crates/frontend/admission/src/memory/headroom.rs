@@ -40,6 +40,11 @@ impl Headroom {
         }
     }
 
+    /// Returns whether the process has even used a part of its margin, although clients get less at its target.
+    pub(super) fn is_used_up(&self, held: usize, now: Instant) -> bool {
+        held > self.ceiling(held, now) + MARGIN_BYTES / 8
+    }
+
     /// Returns how much clients can hold without taking the process beyond its target.
     fn ceiling(&self, held: usize, now: Instant) -> usize {
         let mut last = self.last.lock();
@@ -98,6 +103,25 @@ mod tests {
         let (_reader, later) = (account.connect(None), Instant::now() + Duration::from_secs(10));
         assert!(account.reserve(60, MIB, Claim::Patient, later).is_ok());
         assert!(account.reserved() <= 16 * MIB);
+    }
+
+    /// Fault: calls take more than their charge, and a flood of them gets the member killed.
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "only a starting point")]
+    fn a_flood_of_calls_stops_when_the_process_is_full() {
+        for clients in [1, 1000] {
+            let account = MemoryAccount::new(64 * MIB);
+            account.keep_process_within(256 * MIB, || USED.get());
+            let connections = Vec::from_iter((0..clients).map(|_| account.connect(None)));
+            USED.set(Some(240 * MIB));
+            let flood = connections.iter().cycle().map_while(|it| it.start_call().ok());
+            let calls = Vec::from_iter(flood);
+            assert!((2000..7000).contains(&calls.len()), "{}", calls.len());
+            assert!(account.connect(None).start_call().is_ok());
+            USED.set(Some(100 * MIB));
+            let later = Instant::now() + Duration::from_secs(60);
+            assert!(account.reserve(0, MIB, Claim::FurtherCall, later).is_ok());
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use super::connection::Connection;
 use super::guard::RpcMetricsGuard;
 use super::kv_responses::reject;
 use super::waiting_reads::WaitingReads;
+use crate::messages::decoded_size::held_bytes;
 use crate::messages::large_txns::operations_if_large;
 use crate::services::{reads_one_key, returns_many_values, returns_values};
 use crate::shared::accounting::CallAccount;
@@ -174,6 +175,7 @@ impl KvCalls {
     fn admit(
         &self,
         head: &Head,
+        message: &[u8],
         request: DirectRequest,
         call: &RpcMetricsGuard,
     ) -> Result<(Checked, CallCharge), Status> {
@@ -182,7 +184,8 @@ impl KvCalls {
         let headers =
             AdmissionHeaders::new(head.known(Known::ClientApiVersion), head.known(Known::HasLeader));
         // Only the services can delay a call.
-        let charge = admit(connection, call, headers)?.charge;
+        let mut charge = admit(connection, call, headers)?.charge;
+        charge.add(held_bytes(call.method, message))?;
         let admitted = match request.message {
             RequestMessage::Range(range) => {
                 shared.check_range(&range)?;
@@ -254,7 +257,7 @@ impl DirectCalls for KvCalls {
                 direct.message.describe(audited);
             }
         }
-        let (admitted, charge) = match self.admit(head, direct, &metrics) {
+        let (admitted, charge) = match self.admit(head, message, direct, &metrics) {
             Ok(admitted) => admitted,
             Err(status) => {
                 reject(stream, &mut metrics, status, responses);

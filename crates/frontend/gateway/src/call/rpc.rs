@@ -7,6 +7,7 @@ use super::guard::RpcMetricsGuard;
 use super::recheck::PermissionCheck;
 use super::response_body::{ResponseBody, RpcBody, StreamChecks};
 use super::termination::stream_termination;
+use crate::messages::decoded_size::held_bytes;
 use crate::messages::grpc_body::GrpcBody;
 use crate::messages::request_body::{RequestBody, RequestSource};
 use crate::messages::unary;
@@ -18,6 +19,7 @@ use crate::status::status;
 use crate::transport::body::client_body::ClientBody;
 use crate::transport::body::limited_body::LimitedBody;
 use crate::transport::refusal::is_refusal;
+use admission::memory::CallCharge;
 use api::methods::{Kind, Memory, Permission, Recheck, Rpc};
 use api::outcome::Outcome;
 use bytes::Bytes;
@@ -26,6 +28,7 @@ use http_body_util::{BodyExt, Full};
 use node::{Caller, RequestStats};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Status;
@@ -113,7 +116,7 @@ async fn call_method(
     };
     let headers = AdmissionHeaders::of(method, request.headers());
     let needs_leader = headers.needs_leader;
-    let Admitted { charge, delay } = match accounted.and_then(|()| admit(connection, &call, headers)) {
+    let Admitted { mut charge, delay } = match accounted.and_then(|()| admit(connection, &call, headers)) {
         Ok(admitted) => admitted,
         Err(status) => {
             Box::pin(describe_rejected(connection, &call, request)).await;
@@ -137,7 +140,14 @@ async fn call_method(
     let mut permission = None;
     let response = with_timeout(
         timeout,
-        handle(connection, &mut call, delay, request, &mut permission),
+        handle(
+            connection,
+            &mut call,
+            &mut charge,
+            delay,
+            request,
+            &mut permission,
+        ),
     );
     let (response, stats) = RequestStats::collect(response).await;
     let response = if method.kind() == Kind::Unary {
@@ -191,7 +201,20 @@ async fn open_account(
         Rpc::Authenticate => shared
             .identify_now(&credentials)
             .unwrap_or(Ok(Caller::anonymous())),
-        _ => shared.identify_for(method, &credentials).await,
+        _ => {
+            let mut identifying = std::pin::pin!(shared.identify_for(method, &credentials));
+            match futures::poll!(&mut identifying) {
+                Poll::Ready(caller) => caller,
+                // Anyone can make up a token that has to wait, and the call has no charge yet.
+                Poll::Pending => match connection.client.memory.start_call() {
+                    Ok(_charge) => identifying.await,
+                    Err(status) => {
+                        call.account = accounting.open(&connection.client.identity, method, "", call.started);
+                        return Err(status);
+                    }
+                },
+            }
+        }
     };
     let user = caller.as_ref().map_or("", |caller| &caller.username);
     call.account = accounting.open(&connection.client.identity, method, user, call.started);
@@ -206,6 +229,7 @@ async fn open_account(
 async fn handle(
     connection: &Connection,
     call: &mut RpcMetricsGuard,
+    charge: &mut CallCharge,
     delay: Duration,
     request: Request<RequestBody>,
     permission: &mut Option<Box<PermissionCheck>>,
@@ -228,9 +252,10 @@ async fn handle(
     // The handlers of streams of requests check each of them.
     if method.kind() != Kind::BidiStream {
         let framed = unary::receive(&parts, &mut body).await?;
+        let message = framed.get(unary::HEADER..).unwrap_or_default();
+        charge.add(held_bytes(method, message))?;
         if method.rules().recheck == Recheck::Responses {
             let credentials = Credentials::from_headers(&parts.headers, &parts.extensions);
-            let message = framed.get(unary::HEADER..).unwrap_or_default();
             *permission = Some(Box::new(PermissionCheck::new(
                 shared,
                 method,

@@ -84,7 +84,7 @@ async fn unary(
     request: Request<ClientBody>,
 ) -> Result<Response<ResponseBody>, Status> {
     let request = whole_request(connection, method, schema, request).await?;
-    let permit = call_permit(&connection.rpc_thread).await?;
+    let permit = charged(connection, call_permit(&connection.rpc_thread)).await?;
     let response = rpc::call(connection, request).await;
     let outcome = response.body().outcome();
     let mut messages = MessageReader::new(response, None)?;
@@ -133,7 +133,7 @@ async fn streaming(
         }
         _ => whole_request(connection, method, schema, request).await?,
     };
-    let permit = call_permit(&connection.rpc_thread).await?;
+    let permit = charged(connection, call_permit(&connection.rpc_thread)).await?;
     let memory = Arc::clone(&connection.client.memory);
     let messages = MessageReader::new(rpc::call(connection, request).await, Some(Arc::clone(&memory)))?;
     stream::responses(messages, schema, memory, permit).await
@@ -149,11 +149,23 @@ async fn whole_request(
     let (parts, body) = request.into_parts();
     let request = metadata::request(schema, &parts.headers, ());
     let mut limiter = RequestLimiter::new(connection, method, &request);
-    let body = tokio::time::timeout(MESSAGE_TIMEOUT, collect(body, &mut limiter)).await;
+    let body = charged(connection, collect(body, &mut limiter));
+    let body = tokio::time::timeout(MESSAGE_TIMEOUT, body).await;
     let body = body.map_err(|_| request::timed_out())??;
     let framed = request::convert(schema, body, &connection.client.memory).await?;
     let body = UnsyncBoxBody::new(Full::new(framed).map_err(|never| match never {}));
     Ok(request.map(|()| RequestSource::Json(body)))
+}
+
+/// Charges a request while it waits for a step that precedes its call. Over HTTP/2, one client can have thousands.
+async fn charged<T>(
+    connection: &Connection,
+    step: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    /// The state of a request, and a small body.
+    const WAITING_BYTES: usize = 2 * admission::memory::SMALL_BYTES;
+    let _charge = connection.client.memory.charge(WAITING_BYTES)?;
+    step.await
 }
 
 /// Reads a whole body.

@@ -1,8 +1,9 @@
-//! Rejects requests that would exhaust the memory while they are decoded. An empty item of a list takes two bytes on the
+//! Estimates the memory of requests, and rejects those that would exhaust the memory while they are decoded. An empty item of a list takes two bytes on the
 //! wire, and over a hundred afterwards. Permissions can only be checked after that.
 
-use super::large_txns::items_and_lists;
+use super::large_txns::{ORDINARY_OPERATIONS_MAX, items_and_lists};
 use crate::status::rejected;
+use admission::memory::SMALL_BYTES;
 use api::methods::Rpc;
 use model::Rejection;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
@@ -17,6 +18,38 @@ const TXN_ITEM_BYTES: usize = 256;
 const TXN_LIST_BYTES: usize = 3 * TXN_ITEM_BYTES;
 /// Memory that any member grants a transaction. It is enough for 250,000 operations.
 const TXN_BYTES_MIN: usize = 64 << 20;
+/// Memory for a field of any other request.
+const FIELD_BYTES: usize = 128;
+/// A longer message arrives in several frames, which are charged as they come.
+const FRAME_BYTES: usize = 16 << 10;
+
+/// Returns the memory that a call keeps for its message while it waits, as far as nothing else accounts for it.
+pub(crate) fn held_bytes(method: Rpc, message: &[u8]) -> usize {
+    let decoded = match method {
+        Rpc::Range | Rpc::Put | Rpc::DeleteRange => 0,
+        Rpc::Txn => match items_and_lists(message, 0) {
+            // It is only decoded when it has its turn.
+            (items, _) if items > ORDINARY_OPERATIONS_MAX => 0,
+            counts => txn_bytes(counts),
+        },
+        // Not worth counting, because a field takes at least two bytes.
+        _ if message.len() / 2 * FIELD_BYTES < SMALL_BYTES => 0,
+        _ => fields(method, message) * FIELD_BYTES,
+    };
+    message.len().min(FRAME_BYTES) + decoded
+}
+
+fn txn_bytes((items, lists): (u32, u32)) -> usize {
+    items as usize * TXN_ITEM_BYTES + lists as usize * TXN_LIST_BYTES
+}
+
+fn fields(method: Rpc, message: &[u8]) -> usize {
+    let mut count = 0;
+    if let Some(descriptor) = audit::request_descriptor(method) {
+        count_fields(&descriptor, message, &mut count);
+    }
+    count
+}
 
 /// Checks a message without its gRPC header. `memory_limit` is the memory for all clients.
 pub(crate) fn check(method: Rpc, message: &[u8], memory_limit: usize) -> Result<(), Status> {
@@ -24,18 +57,12 @@ pub(crate) fn check(method: Rpc, message: &[u8], memory_limit: usize) -> Result<
         return Ok(());
     }
     if method == Rpc::Txn {
-        let (items, lists) = items_and_lists(message, 0);
-        let bytes = items as usize * TXN_ITEM_BYTES + lists as usize * TXN_LIST_BYTES;
-        if bytes > memory_limit.max(TXN_BYTES_MIN) {
+        if txn_bytes(items_and_lists(message, 0)) > memory_limit.max(TXN_BYTES_MIN) {
             return Err(rejected(Rejection::TooManyOps));
         }
         return Ok(());
     }
-    let mut count = 0;
-    if let Some(descriptor) = audit::request_descriptor(method) {
-        count_fields(&descriptor, message, &mut count);
-    }
-    if count > FIELDS_MAX {
+    if fields(method, message) > FIELDS_MAX {
         return Err(Status::invalid_argument(format!(
             "a request can have at most {FIELDS_MAX} fields and list items"
         )));

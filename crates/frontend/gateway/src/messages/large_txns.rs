@@ -7,7 +7,7 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// The most comparisons and operations that a transaction has without nesting, at the default `max-txn-ops`.
-const ORDINARY_OPERATIONS_MAX: u32 = 3 * 128;
+pub(super) const ORDINARY_OPERATIONS_MAX: u32 = 3 * 128;
 /// Operations of all large transactions that are under way. A transaction with more runs alone.
 const RUNNING_OPERATIONS_MAX: u32 = 1 << 16;
 /// prost rejects messages that are nested more deeply.

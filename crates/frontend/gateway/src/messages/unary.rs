@@ -75,9 +75,9 @@ pub(crate) async fn receive(parts: &http::request::Parts, body: &mut RequestBody
     RequestStats::update(|stats| stats.request_bytes = bytes.len());
     let message = bytes.get(HEADER..).unwrap_or_default();
     decoded_size::check(body.method(), message, body.memory().limit())?;
+    // Describing a transaction decodes it, so a large one waits for its turn first.
     if let Some(account) = body.account()
-// Describing a transaction decodes it, so a large one waits for its turn first.
-&& !(body.method() == Rpc::Txn && operations_if_large(message).is_some())
+        && !(body.method() == Rpc::Txn && operations_if_large(message).is_some())
     {
         account.describe(&bytes);
     }

@@ -175,6 +175,50 @@ async fn unread_errors_count_as_client_memory() {
     server.stop().await;
 }
 
+/// Fault: a waiting call is charged as a small one, whatever it keeps. A made-up token makes any call wait.
+#[tokio::test(flavor = "multi_thread")]
+async fn waiting_calls_are_charged_for_their_requests() {
+    let server = Server::with(Options {
+        client_memory_max: 1 << 20,
+        ..Options::default()
+    })
+    .await;
+    enable_auth(&server).await;
+    let read = pb::RequestOp {
+        request: Some(pb::request_op::Request::RequestRange(crate::support::get("k"))),
+    };
+    let long = pb::RequestOp {
+        request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
+            key: "k".into(),
+            value: vec![0; 15_000].into(),
+            ..Default::default()
+        })),
+    };
+    for (success, is_small) in [
+        (vec![read.clone()], true),
+        (vec![read; 128], false),
+        (vec![long], false),
+    ] {
+        let kv = server.kv().await;
+        let calls = (0..100).map(async |_| {
+            let mut request = tonic::Request::new(pb::TxnRequest {
+                success: success.clone(),
+                ..Default::default()
+            });
+            let token = "aaaaaaaaaaaaaaaa.99999999".parse().unwrap();
+            request.metadata_mut().insert("token", token);
+            kv.clone().txn(request).await.unwrap_err().code()
+        });
+        let codes = within(futures::future::join_all(calls)).await;
+        assert_eq!(
+            codes.iter().all(|code| *code == Code::Unauthenticated),
+            is_small,
+            "{codes:?}"
+        );
+    }
+    server.stop().await;
+}
+
 /// Fault: a burst of scrapes keeps the thread from all other clients until the last one is done.
 #[tokio::test]
 async fn other_clients_are_served_between_the_pages_of_one() {
