@@ -44,21 +44,22 @@ restore_snapshot() {
 }
 
 # Whether a majority could found a cluster while a member with the real data is down. A new cluster then needs all members.
-needs_all_members() { manages_membership && (($(cluster_size) >= 3)); }
+needs_all_members() { (($(cluster_size) >= 3)); }
 
-# Waits until the cluster answers, or until all other members confirm that there is none. Succeeds in the second case. The server
-# meanwhile gives the others the same confirmation, and cannot found anything.
+# Waits until the server has joined or this script can add it, or until all other members confirm that there is no cluster.
+# Succeeds in the last case. The server meanwhile gives the others the same confirmation, and cannot found anything.
 confirm_no_cluster() {
     local doubtful=unknown logged=''
     private=$(mktemp -d -p "$POD_DIR")
-    ETCD_TARGET_VOTERS=$(cluster_size) ETCD_INITIAL_CLUSTER_STATE=existing exec_private_server &
+    QUORATE_AWAITED_VOTERS=$(cluster_size) exec_private_server &
     server=$!
-    until has_data || find_cluster; do
+    until has_data || { manages_membership && find_cluster; }; do
         kill -0 "$server" 2>/dev/null || fail "the server has stopped"
         doubtful=$(exec_etcd container possible-members "${arguments[@]}") || exit
         [ -n "$doubtful" ] || break
         [ "$doubtful" = "$logged" ] || log "not restoring the snapshot yet, because these members may have newer data:" \
-            "$doubtful. Start them, or remove them from ETCD_INITIAL_CLUSTER if they are gone for good"
+            "$doubtful. Start them, or remove them from ETCD_INITIAL_CLUSTER if they are gone for good." \
+            "If they are running and this member does not join them, remove it from their cluster and add it again"
         logged=$doubtful
         sleep 1
     done
@@ -80,12 +81,16 @@ prepare_empty_member() {
     if manages_membership && { find_cluster || [ -e "$JOINING" ]; }; then
         join_cluster
     elif is_on ETCD_START_FROM_SNAPSHOT; then
-        if ! needs_all_members || confirm_no_cluster; then restore_snapshot; else join_cluster; fi
+        if ! needs_all_members || confirm_no_cluster; then
+            restore_snapshot
+        elif manages_membership; then
+            join_cluster
+        fi
     fi
 }
 
 exec_private_server() {
-    if needs_all_members && ! has_data && [ "${ETCD_INITIAL_CLUSTER_STATE:-new}" = new ]; then
+    if manages_membership && needs_all_members && ! has_data && [ "${ETCD_INITIAL_CLUSTER_STATE:-new}" = new ]; then
         ETCD_TARGET_VOTERS=$(cluster_size)
         export ETCD_TARGET_VOTERS
     fi

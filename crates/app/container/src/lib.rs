@@ -12,9 +12,11 @@ mod volumes;
 
 use config::Config;
 use config::command_line::{self, Request};
+use membership::ReplacementPolicy;
 use std::io::Read;
 use std::process::ExitCode;
-use variables::{CONVERT_STORE, FIND_DATA, is_on};
+use std::time::Duration;
+use variables::{AWAITED_VOTERS, CONVERT_STORE, FIND_DATA, is_on, optional};
 
 /// Runs the command; `args` are the arguments after `container`.
 #[doc(hidden)]
@@ -40,7 +42,7 @@ pub fn run(args: &[String]) -> ExitCode {
     }
 }
 
-/// Finds and converts the member's data before its start, if the environment asks for that.
+/// Finds and converts the member's data before its start, or keeps it from founding, if the environment asks for that.
 #[doc(hidden)]
 pub fn prepare(config: &mut Config) -> Result<(), String> {
     if is_on(FIND_DATA) {
@@ -50,7 +52,24 @@ pub fn prepare(config: &mut Config) -> Result<(), String> {
     if is_on(CONVERT_STORE) {
         engine::convert(config)?;
     }
+    if let Some(voters) = optional(AWAITED_VOTERS)? {
+        await_cluster(config, voters);
+    }
     Ok(())
+}
+
+/// Makes a server without data wait until it can join. The script stops it as soon as it has.
+fn await_cluster(config: &mut Config, target_voters: usize) {
+    config.join = true;
+    config.restore_on_start = false;
+    // Any other server exits if no member responds.
+    if !config.replica {
+        config.replacement.get_or_insert(ReplacementPolicy {
+            target_voters,
+            replace_after: Duration::from_secs(3600),
+            learners_max: config.learners_max,
+        });
+    }
 }
 
 /// Returns the other initial members that do not confirm that they belong to no cluster, separated by spaces.

@@ -6,6 +6,8 @@ use std::str::FromStr;
 pub(crate) const FIND_DATA: &str = "QUORATE_FIND_DATA";
 /// Set by the chart and the Compose file: convert a store that has another engine than the configured one.
 pub(crate) const CONVERT_STORE: &str = "QUORATE_CONVERT_STORE";
+/// Set by Bitnami's image to the size of the cluster: wait for that cluster, and never found it.
+pub(crate) const AWAITED_VOTERS: &str = "QUORATE_AWAITED_VOTERS";
 
 /// These switches are not settings, because a configuration file would override them, and older images would reject a flag.
 pub(crate) fn is_on(variable: &str) -> bool {

@@ -342,6 +342,65 @@ fn a_cluster_is_founded_or_restored_only_if_all_members_lack_data() {
     }
 }
 
+/// Fault: members that the scripts do not manage restore an old snapshot beside their cluster.
+#[test]
+fn a_snapshot_needs_all_members_with_target_voters_or_a_configuration_file() {
+    let release = Release::new(3);
+    let mut containers = [0, 1, 2].map(|pod| release.start(pod, &[]));
+    for (pod, container) in containers.iter_mut().enumerate() {
+        release.ask(pod, container, "put key value");
+    }
+    let save = format!("snapshot save {}", release.path("backup.db").display());
+    release.ask(0, &mut containers[0], &save);
+    drop(containers);
+    let start = |pod, variable| {
+        let variables = [
+            ("ETCD_START_FROM_SNAPSHOT", "yes"),
+            ("ETCD_INIT_SNAPSHOTS_DIR", release.dir.path().to_str().unwrap()),
+            ("ETCD_INIT_SNAPSHOT_FILENAME", "backup.db"),
+            variable,
+        ];
+        release.start(pod, &variables)
+    };
+    let target = ("ETCD_TARGET_VOTERS", "3");
+    let file = release.path("etcd.json");
+    let settings = serde_json::json!({
+        "name": "kv-1",
+        "data-dir": release.path("volume-1/data"),
+        "listen-client-urls": url(1, &release.client_port),
+        "advertise-client-urls": url(1, &release.client_port),
+        "listen-peer-urls": url(1, &release.peer_port),
+        "initial-advertise-peer-urls": url(1, &release.peer_port),
+        "initial-cluster": release.members(&release.peer_port),
+    });
+    fs::write(&file, settings.to_string()).unwrap();
+    let file = ("ETCD_CONFIG_FILE", file.to_str().unwrap());
+
+    release.delete("volume-0");
+    release.delete("volume-1");
+    let mut waiting = [start(0, target), start(1, file)];
+    for (pod, container) in waiting.iter_mut().enumerate() {
+        let has_data = || release.path(&format!("volume-{pod}/data/member/wal")).exists();
+        let log = || fs::read_to_string(release.path(&format!("log-{pod}"))).unwrap();
+        container.wait_until(|| has_data() || log().contains("may have newer data: kv-2."));
+        assert!(!has_data(), "{}", log());
+    }
+    release.delete("volume-2");
+    let mut last = start(2, target);
+    release.assert_complete(2, &mut last);
+    for (pod, container) in waiting.iter_mut().enumerate() {
+        release.assert_complete(pod, container);
+    }
+
+    // Only a leader with target-voters replaces a member.
+    drop(waiting);
+    let mut others = [0, 1].map(|pod| start(pod, target));
+    release.ask(0, &mut others[0], "put key newer");
+    drop(last);
+    release.delete("volume-2");
+    assert_eq!(release.ask(2, &mut start(2, target), "get key"), "key\nnewer\n");
+}
+
 /// Fault: a scale-down leaves a voter without a pod, or a scale-up deletes the old data of a volume.
 #[test]
 fn a_removed_member_joins_again_only_in_a_new_pod() {

@@ -305,6 +305,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "config",
             "logging",
             "member",
+            "membership",
             "model",
             "net",
             "seeded-bugs",
