@@ -26,7 +26,7 @@ const CA_DAYS: i64 = 20 * 365;
 /// Replacing a CA takes three rounds through all applications, so the warning comes a whole renewal period ahead.
 const CA_WARNING_DAYS: u16 = 365;
 /// Begins the common name of each CA that this tool has made.
-const CA_PREFIX: &str = "Quorate ";
+pub(super) const CA_PREFIX: &str = "Quorate ";
 /// Certificates become valid this long before they are issued, because new machines often have the wrong time zone.
 const LEEWAY_SECS: i64 = DAY_SECS;
 /// The last second of the year 9999. Members enforce an expired revocation list, but other programs reject everyone.

@@ -123,7 +123,8 @@ pub(super) fn script(folder: Folder, args: &[String], now_secs: i64) -> Result<S
     let others = peers.iter().filter(|(other, _)| *other != name);
     let others = others.map(|(other, url)| quote(&format!("{other}={}", host(url))));
     let mut calls = format!(
-        "KNOWN_CAS={}\nbegin {} {} {} {}\n",
+        "CA_PREFIX={}\nKNOWN_CAS={}\nbegin {} {} {} {}\n",
+        quote(authority::CA_PREFIX),
         quote(&known_authorities(&folder, name)?),
         quote(name),
         quote(&folder.setting(name, "initial-cluster-token")?),

@@ -3,7 +3,7 @@
 # Don't keep a copy for later: on reinstalled machines, it could create the cluster again.
 #
 # Without data on the machine, it installs all files, and starts the member unless it has to be added first.
-# If the member has data, it keeps the configuration file, and replaces only the certificates and the revocation list.
+# If the member has data, it keeps the configuration file, the key of the backup, and certificates from another CA.
 set -eu
 
 ETC=/etc/quorate
@@ -121,6 +121,52 @@ keep_authorities() {
     done
 }
 
+# is_from_other_ca FILE: succeeds if no setup has issued its first certificate. The machine need not have openssl.
+is_from_other_ca() {
+    [ -f "$1" ] && first=$(certificates <"$1" | sed 1q) && [ -n "$first" ] &&
+        ! echo "$first" | base64 -d 2>/dev/null | LC_ALL=C grep -qaE "$CA_PREFIX(client|peer) CA "
+}
+
+# is_changed FILE: succeeds if the machine has another version than the staged one.
+is_changed() { [ -f "$ETC/$1" ] && [ -f "$STAGED/$1" ] && [ "$(tr -d '\r' <"$ETC/$1")" != "$(cat "$STAGED/$1")" ]; }
+
+# Leaves out what would lock out clients or make backups unreadable. A refusal would hold up a revocation.
+keep_own_files() {
+    for pair in server peer; do
+        if is_from_other_ca "$ETC/$pair.pem" && ! is_from_other_ca "$STAGED/$pair.pem"; then
+            rm "$STAGED/$pair.pem" "$STAGED/$pair.key"
+            echo "Warning: $ETC/$pair.pem is from another CA, so it and its key were kept, and you have to renew them" \
+                "yourself. To use the setup's certificate instead, move both files away and repeat the installer."
+        fi
+    done
+    for file in $(sed -n "s|^[^#]*encryption-key-file:[ \"']*$ETC/\([^\"' #}\r]*\).*|\1|p" "$CONFIG") backup.key; do
+        if is_changed "$file"; then
+            rm "$STAGED/$file"
+            echo "Warning: $ETC/$file differs from the one in your setup, and was kept. Copy it into the member's folder." \
+                "If the setup has the right key, rename the machine's and repeat the installer."
+        fi
+    done
+}
+
+# Copies the files that are about to be replaced, because the operator may have changed them on the machine.
+keep_previous() {
+    for path in "$STAGED"/*; do
+        file=${path##*/}
+        if [ "$ETC/$file" = "$LIST" ] || ! is_changed "$file"; then continue; fi
+        copy=$ETC/$file.previous
+        case $file in
+        ca.pem | peer-ca.pem | server.pem | server.key | peer.pem | peer.key) ;;
+        *)
+            number=1
+            while [ -e "$copy" ]; do copy=$ETC/$file.previous.$((number += 1)); done
+            echo "Replacing $ETC/$file. The machine's version is in $copy."
+            ;;
+        esac
+        cp -p "$ETC/$file" "$copy"
+        sync "$copy"
+    done
+}
+
 # uses_list FILE: succeeds if both ports of a configuration have the setup's list, and no other.
 uses_list() {
     [ "$(grep -ciE '^[^#]*crl-?file' "$1")" = 2 ] && [ "$(grep -c "^[^#]*crl-file:[ \"']*$LIST" "$1")" = 2 ]
@@ -160,6 +206,7 @@ report_revocations() {
 
 renew() {
     rm "$STAGED/quorate.yaml"
+    keep_own_files
     install_files
     forbid_new_cluster "$CONFIG"
     if [ -z "$(revoked "$LIST")" ] || uses_list "$CONFIG"; then
@@ -176,6 +223,7 @@ renew() {
 }
 
 install_files() {
+    keep_previous
     sync "$STAGED"/*
     mv -f "$STAGED"/* "$ETC"
     sync "$ETC"
