@@ -266,12 +266,24 @@ report_start() {
     echo "Installed and started $NAME. It serves clients when most of the members are running."
 }
 
+# Succeeds if the member is running, and its settings let it create its data only together with all the others.
+waits_for_others() {
+    has_setting restore-on-start true || has_setting backup-restore-on-start true ||
+        installed target-voters | grep -q '^[1-9]' || return 1
+    # One that has just been started may be about to fail.
+    ! await_log 3 && pid=$(main_pid) && [ "$pid" != 0 ] && ! await_log 7 && [ "$(main_pid)" = "$pid" ]
+}
+
 start_new_cluster() {
     deadline=$(sed 1q "$TICKET")
     rm "$TICKET"
     trap 'rm -rf "$STAGED"; forbid_new_cluster "$CONFIG"' EXIT
     install_config
     systemctl restart --no-block quorate
+    if waits_for_others; then
+        echo "Installed and started $NAME. It waits for all other members, so don't restart it before they are installed."
+        return
+    fi
     if ! await_log 60; then
         # A member that is still running may yet create the cluster.
         if [ "$(main_pid)" = 0 ] && systemctl stop quorate && ! has_log; then keep_ticket "$deadline"; fi
@@ -295,7 +307,7 @@ finish() {
     if $IS_INSTALLED && ! may_create; then
         if grep -qxF "$(grep '^initial-advertise-peer-urls:' "$STAGED/quorate.yaml")" "$CONFIG"; then
             renew
-            if $IS_FOUNDER && ! has_log && [ "$(main_pid)" = 0 ]; then explain_no_data; fi
+            if $IS_FOUNDER && ! has_log && ! systemctl is-active --quiet quorate; then explain_no_data; fi
             return
         fi
         ! has_log || fail "$NAME has another address on this machine, and nothing was changed. Is this the right machine?"

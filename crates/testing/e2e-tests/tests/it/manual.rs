@@ -382,6 +382,13 @@ fn a_secure_cluster_is_set_up_renewed_and_restored_on_three_hosts() {
     );
 }
 
+/// Fault: the installer destroys the operator's keys, or takes a member that waits for the others for one that has failed.
+#[prerequisites::needs(namespaces, "openssl", "setpriv")]
+#[test]
+fn the_installer_respects_what_the_operator_has_added() {
+    rehearse_with(&["common", "procedures", "hosts", "workstation", "installer"], "");
+}
+
 /// `scripts/soak` runs more of them, on a cluster that the last release has set up.
 #[prerequisites::needs(namespaces, "setpriv", "jq")]
 #[test]
