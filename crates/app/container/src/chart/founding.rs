@@ -12,7 +12,8 @@ use model::pb::etcdserverpb::{
     AuthEnableRequest, AuthRoleAddRequest, AuthUserAddRequest, AuthUserChangePasswordRequest,
     AuthUserGrantRoleRequest, AuthUserListRequest,
 };
-use std::process::Stdio;
+use std::io::{self, BufRead, BufReader};
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::info;
 
@@ -32,10 +33,10 @@ pub(super) fn source(pod: &Pod) -> Source {
 /// Gives the volume the first member of a new cluster, or returns what prevents that for now.
 pub(super) async fn found(pod: &Pod) -> Result<Option<String>, String> {
     let restores = is_on("RESTORE");
-    if restores && !has_snapshot(pod).await? {
+    if restores && let Some(fault) = snapshot_fault(pod).await? {
         let path = pod.volume.path(SNAPSHOT);
         return Ok(Some(format!(
-            "waiting for a complete snapshot in {}",
+            "waiting for a complete snapshot in {}: {fault}",
             path.display()
         )));
     }
@@ -60,13 +61,20 @@ pub(super) async fn found(pod: &Pod) -> Result<Option<String>, String> {
     Ok(None)
 }
 
-async fn has_snapshot(pod: &Pod) -> Result<bool, String> {
+/// Returns why the snapshot cannot be restored. It may still be on its way.
+async fn snapshot_fault(pod: &Pod) -> Result<Option<String>, String> {
     if !pod.volume.has(SNAPSHOT)? {
-        return Ok(false);
+        return Ok(Some("the file does not exist".into()));
     }
+    let (reader, writer) = io::pipe().map_err(|error| format!("cannot check the snapshot: {error}"))?;
+    let last_line = spawn_blocking(|| BufReader::new(reader).lines().map_while(Result::ok).last());
     let mut check = pod.command("quorateutl");
     check.args(["snapshot", "status"]).arg(pod.volume.path(SNAPSHOT));
-    Ok(pod.child.run(check.stderr(Stdio::null())).await?.success())
+    let status = pod.child.run(check.stderr(writer)).await?;
+    // It keeps the pipe open.
+    drop(check);
+    let message = last_line.await.ok().flatten();
+    Ok((!status.success()).then(|| message.unwrap_or_else(|| status.to_string())))
 }
 
 /// Restores the snapshot at a revision that no client has seen.
