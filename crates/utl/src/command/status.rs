@@ -11,6 +11,9 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
+/// The size of a database without a checksum is a multiple of this.
+const SECTOR_BYTES: u64 = 512;
+
 pub fn run(flags: &Status, timeout: Duration, format: impl Fn() -> Result<Format>) -> Result {
     let [path] = &flags.args[..] else {
         return Err(Failure::arguments(
@@ -41,6 +44,12 @@ fn verify_checksum(path: &Path) -> Result {
         .map_err(backup::Error::Read)
         .and_then(|mut file| backup::verify_hash_with_progress(&mut file, &progress::bar("verifying")));
     match verified {
+        Err(backup::Error::NoHash) if path.metadata().is_ok_and(|file| file.len() % SECTOR_BYTES != 0) => {
+            Err(Failure::error(format!(
+                "snapshot file integrity check failed. {} is damaged: it was cut off, or something was appended to it",
+                path.display()
+            )))
+        }
         Err(backup::Error::NoHash) => {
             let message = "the file has no checksum, so its contents were not verified; it is a copy of a database, or a \
                            snapshot that was cut off";

@@ -214,9 +214,12 @@ async fn corrupt_snapshot_is_rejected_with_cause() {
     // The database itself is intact.
     let mut flipped = whole.clone();
     *flipped.last_mut().unwrap() ^= 1;
-    std::fs::write(&file, &flipped).unwrap();
-    let (code, message) = refused(&["snapshot", "status", path]);
-    assert!(code == 1 && message.contains("is damaged"), "{message}");
+    let (cut, extended) = (whole[..whole.len() - 1].to_vec(), [&whole[..], b"\n"].concat());
+    for damaged in [flipped, cut, extended] {
+        std::fs::write(&file, &damaged).unwrap();
+        let (code, message) = refused(&["snapshot", "status", path]);
+        assert!(code == 1 && message.contains("is damaged"), "{message}");
+    }
 
     std::fs::write(&file, &whole[..whole.len() - 32]).unwrap();
     let status = utl(&["snapshot", "status", path]);
