@@ -1,6 +1,6 @@
 //! `setup member`
 
-use super::authority::Validity;
+use super::authority::{Files, Validity};
 use super::folder::{CLIENTS, Folder, MEMBERS};
 use super::names::{self, Machine};
 use super::texts::{self, CONFIG, ENVIRONMENT};
@@ -34,10 +34,12 @@ pub(super) fn run(folder: &Folder, flags: &cli::Member, validity: Validity) -> R
     }
 
     // A copy, because the operator may have added settings that all members need.
-    let voter = configs
-        .values()
-        .find(|config| !texts::is_replica(config))
-        .cloned();
+    let voter = configs.iter().find(|(_, config)| !texts::is_replica(config));
+    let shared = match voter {
+        Some((name, config)) => shared_files(folder, name, config)?,
+        None => Files::new(),
+    };
+    let voter = voter.map(|(_, config)| config.clone());
     for machine in &machines {
         let model = configs.get(&machine.name).or(voter.as_ref());
         let model =
@@ -72,6 +74,12 @@ pub(super) fn run(folder: &Folder, flags: &cli::Member, validity: Validity) -> R
     let mut text = String::new();
     for machine in &machines {
         let name = &machine.name;
+        let mut missing = shared.clone();
+        missing.retain(|(file, _)| {
+            is_shared(&configs[name], file) && !folder.path(MEMBERS, name).join(file).exists()
+        });
+        // Not part of the update, which would take certificates among them for the setup's own.
+        folder.write(MEMBERS, name, &missing)?;
         text += &format!("Created {}. Next, run:\n", folder.path(MEMBERS, name).display());
         let install = installer::command(folder.dir(), name, machine.address());
         let mut add = format!(
@@ -90,4 +98,27 @@ pub(super) fn run(folder: &Folder, flags: &cli::Member, validity: Validity) -> R
         };
     }
     Ok(text + &format!("Then give your clients the new endpoints: {endpoints}\n{warnings}"))
+}
+
+/// Returns the files in a member's folder that a copy of its configuration needs too, such as the key of the backup.
+fn shared_files(folder: &Folder, name: &str, config: &str) -> Result<Files> {
+    let paths = folder.files(&format!("{MEMBERS}/{name}"))?;
+    let files = paths.iter().filter_map(|path| path.file_name()?.to_str());
+    files
+        .filter(|file| is_shared(config, file))
+        .map(|file| Ok((file.to_owned(), folder.read(MEMBERS, name, file)?)))
+        .collect()
+}
+
+/// Returns whether a configuration names a file, other than as the member's own certificate or key.
+fn is_shared(config: &str, file: &str) -> bool {
+    let path = format!("/etc/quorate/{file}");
+    let lines = config.lines().filter_map(|line| line.split('#').next());
+    lines.filter_map(|line| line.split_once(':')).any(|(key, value)| {
+        let is_identity = matches!(key.trim().trim_start_matches("client-"), "cert-file" | "key-file");
+        !is_identity
+            && value
+                .split([' ', '"', '\'', ',', '=', '}'])
+                .any(|word| word == path)
+    })
 }

@@ -318,3 +318,24 @@ fn a_new_member_gets_the_operators_settings_and_all_others_learn_of_it() {
         );
     }
 }
+
+#[test]
+fn a_new_member_gets_the_files_that_its_settings_name() {
+    let workstation = Workstation::with("cluster a=10.0.0.1");
+    let backup = "backup:\n  destination: file:///b\n  encryption-key-file: /etc/quorate/backup.key\n";
+    let config = workstation.read("members/a/quorate.yaml") + backup;
+    for (file, text) in [
+        ("quorate.yaml", &*config),
+        ("backup.key", "secret"),
+        ("notes", ""),
+    ] {
+        fs::write(workstation.path("members/a").join(file), text).unwrap();
+    }
+    workstation.run("member b=10.0.0.2").unwrap();
+    assert_eq!(workstation.read("members/b/backup.key"), "secret");
+    assert!(!workstation.path("members/b/notes").exists());
+    assert_ne!(
+        workstation.read("members/b/peer.key"),
+        workstation.read("members/a/peer.key")
+    );
+}
