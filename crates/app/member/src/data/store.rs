@@ -56,7 +56,8 @@ pub fn check_engine(config: &Config) -> anyhow::Result<()> {
         .as_ref()
         .map(|dir| format!(" --wal-dir {}", dir.display()));
     let change = match found == "memory" || wanted == "memory" {
-        true => "replace the member by one with an empty data directory".to_owned(),
+        true => "replace the member by one with an empty data directory and --initial-cluster-state=existing"
+            .to_owned(),
         false => format!(
             "convert the directory with `quorateutl convert --data-dir {dir}{} --storage-backend {wanted}`",
             log.unwrap_or_default()

@@ -39,7 +39,8 @@ impl DataDir {
         {
             let text = format!(
                 "{} points to store.{number}, which does not exist; make it a symbolic link to the store.N that holds the \
-                 data, or empty the data directory and rebuild this member from the others",
+                 data, or rebuild this member from the others: run `quorateutl member set-aside`, remove the member from \
+                 the cluster and add it again, and start it with --initial-cluster-state=existing",
                 data_dir.member.join("store").display()
             );
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));

@@ -126,7 +126,8 @@ async fn compare_until_equal(node: &NodeInner) {
         if node.read_barrier().await.is_ok() && node.state.cluster() == cluster {
             let message = format!(
                 "this member and most voters disagree whether {ids} is a member, probably because its --max-learners of {} is \
-                 not theirs; remove this member, and add it again with their value and an empty data directory",
+                 not theirs; remove this member, and add it again with their value, an empty data directory and \
+                 --initial-cluster-state=existing",
                 node.options.learners_max
             );
             node.set_problem(Problem::Members, Some(message));

@@ -6,7 +6,7 @@ use crate::data_dir::owner::{Comparison, Owner};
 use crate::data_dir::store::Store;
 use crate::data_dir::{Identity, KnownMembers, StoreOpener, placeholder};
 use crate::files::disk::{lock, open_existing};
-use crate::files::error::{At, fail};
+use crate::files::error::{At, REJOIN, fail};
 use crate::files::{Disk, Layout, Result};
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
@@ -119,8 +119,7 @@ fn check_complete(layout: &Layout, open_store: &StoreOpener, had_log: bool) -> R
         (Some(_), true) => Ok(()),
         (Some(store), false) if had_log || Store::open(&store, open_store)?.applied.index.0 > 0 => fail!(
             "{member} has a store, but there is no raft log in {wal}; check --wal-dir and its mount. If the log is \
-             lost, or a restore was interrupted, empty the data directory, and rebuild this member from the others or \
-             from a snapshot"
+             lost, or a restore was interrupted, restore a snapshot, or rebuild this member from the others: {REJOIN}"
         ),
         (None, false) if layout.unfinished_store().exists() => {
             fail!("a restore into {member} was interrupted; empty the data directory, and restore again")
@@ -131,8 +130,7 @@ fn check_complete(layout: &Layout, open_store: &StoreOpener, had_log: bool) -> R
             0 => Ok(()),
             first => fail!(
                 "the raft log in {wal} begins after entry {first}, but {member} has neither a store nor a database; \
-                 check --data-dir and its mount. If they are lost, empty both directories, and rebuild this member \
-                 from the others"
+                 check --data-dir and its mount. If they are lost, rebuild this member from the others: {REJOIN}"
             ),
         },
     }

@@ -1,7 +1,7 @@
 //! The store of a stopped member.
 
 use crate::data_dir::voters::configuration_of;
-use crate::files::error::{At, fail};
+use crate::files::error::{At, REJOIN, fail};
 use crate::files::{Disk, Error, Layout, Result};
 use apply::ConsistentIndex;
 use membership::Cluster;
@@ -43,7 +43,7 @@ impl Store {
         if !path.is_dir() {
             fail!(
                 "member/store points to {}, which does not exist; make it a symbolic link to the store.N that holds the \
-                 data, or empty the data directory and rebuild this member from the others",
+                 data, or rebuild this member from the others: {REJOIN}",
                 path.display()
             );
         }
