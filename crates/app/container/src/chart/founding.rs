@@ -25,7 +25,10 @@ pub(super) fn source(pod: &Pod) -> Source {
         return Source::Snapshot;
     }
     match pod.parse(&pod.server_flags(SCRATCH, &[])) {
-        Ok(Request::Run(config)) if config.restore_on_start => Source::ContinuousBackup,
+        // The restore waits for all voters of the backup, and the other pods would wait for this one.
+        Ok(Request::Run(config)) if config.restore_on_start && pod.release.replicas == 1 => {
+            Source::ContinuousBackup
+        }
         _ => Source::Nothing,
     }
 }

@@ -31,7 +31,7 @@ const FORWARDING_TIME: Duration = Duration::from_secs(60);
 const SEE_README: &str = "See \"A pod waits\" in the chart's README";
 
 pub(super) struct Pod {
-    release: Release,
+    pub release: Release,
     number: u32,
     flags: Flags,
     /// A directory that survives a restart of the container, and is deleted with the pod.

@@ -58,6 +58,7 @@ pub(crate) struct EmptyPod {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Source {
     Nothing,
+    /// Only for a release with one pod.
     ContinuousBackup,
     /// An operator copies a snapshot to the volume, and thereby asks for one founding.
     Snapshot,
