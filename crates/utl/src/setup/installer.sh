@@ -96,7 +96,20 @@ forbid_new_cluster() {
 # revoked FILE: prints the serial numbers on a revocation list.
 revoked() { [ ! -e "$1" ] || sed -n 's/^revoked \([0-9a-f]*\).*/\1/p' "$1"; }
 
+# is_own_list FILE: succeeds if the operator has written a revocation list, or has added to the two of the setup's CAs.
+is_own_list() {
+    [ -s "$1" ] && ! { grep -q '^Written by .quorateutl setup' "$1" && [ "$(grep -c -e '-----BEGIN' "$1")" -le 2 ]; }
+}
+
 keep_revocations() {
+    if is_own_list "$LIST" && [ -e "$STAGED/revocations.crl" ] && ! is_own_list "$STAGED/revocations.crl"; then
+        advice="To use the setup's list instead, overwrite the file with the one in the member's folder, and try again."
+        [ -z "$(revoked "$STAGED/revocations.crl")" ] ||
+            fail "$LIST is your own list, and the setup's would take back its revocations. Nothing was changed. $advice"
+        rm "$STAGED/revocations.crl"
+        echo "Warning: $LIST is your own list, and was kept. $advice"
+        return
+    fi
     for serial in $(revoked "$LIST"); do
         revoked "$STAGED/revocations.crl" | grep -qx "$serial" ||
             fail "your setup is out of date: it would take back the revocation of the certificate $serial. Nothing was" \
@@ -152,7 +165,8 @@ keep_own_files() {
 keep_previous() {
     for path in "$STAGED"/*; do
         file=${path##*/}
-        if [ "$ETC/$file" = "$LIST" ] || ! is_changed "$file"; then continue; fi
+        is_changed "$file" || continue
+        if [ "$ETC/$file" = "$LIST" ] && ! is_own_list "$LIST"; then continue; fi
         copy=$ETC/$file.previous
         case $file in
         ca.pem | peer-ca.pem | server.pem | server.key | peer.pem | peer.key) ;;

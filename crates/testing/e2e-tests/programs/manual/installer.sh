@@ -19,6 +19,13 @@ eval "$(grep '^  mkdir' printed)"
 for n in 1 2 3; do install "node$n" $n; done
 await quoratectl endpoint health
 
+# The setup's list never replaces one of the operator's.
+LIST=10.0.0.2/etc/quorate/revocations.crl
+sed -n '/^-----BEGIN/,$p' "$SETUP/members/node2/revocations.crl" | tee own.crl >$LIST
+install node2 2 >printed
+printed 'is your own list, and was kept'
+cmp own.crl $LIST
+
 # A revocation reaches a machine that has the operator's own certificate and a newer key for the backup, and keeps both.
 ETC=10.0.0.1/etc/quorate
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=company -keyout own.key -out own.pem
@@ -35,7 +42,12 @@ for file in peer.pem peer.key revocations.crl extra; do cmp "$SETUP/members/node
 [ "$(cat $ETC/backup.key)" = rotated ]
 [ "$(cat $ETC/extra.previous)" = edited ]
 
+refused 'is your own list' install node2 2
+cmp own.crl $LIST
+
 # The way back to the setup's files.
+cat "$SETUP/members/node2/revocations.crl" >$LIST
+install node2 2
 rm $ETC/{server.pem,server.key,backup.key}
 install node1 1
 for file in server.pem server.key backup.key; do cmp "$SETUP/members/node1/$file" $ETC/$file; done
