@@ -114,7 +114,8 @@ fn cluster(dir: &Path, flags: &cli::Cluster, validity: Validity) -> Result<Strin
     folder::create(dir, &folders)?;
 
     let mut text = format!(
-        "Created {shown}. Keep it private and back it up: it can issue certificates for this cluster.\n",
+        "Created {shown}. Keep it private: it can issue certificates for this cluster.\n\
+         Back it up after you have run the installers. An earlier copy could create the cluster a second time.\n",
         shown = dir.display()
     );
     if machines.len() % 2 == 0 || machines.len() == 1 {
