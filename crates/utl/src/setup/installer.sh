@@ -332,7 +332,7 @@ finish() {
     DRAFT=$STAGED/.quorate.yaml
     mv "$STAGED/quorate.yaml" "$DRAFT"
     install_files
-    report=$(quorate check --config-file "$DRAFT" 2>&1) || fail "$NAME cannot start. Correct its files on the workstation, and try again:
+    report=$(quorate check --config-file "$DRAFT" 2>&1) || fail "$NAME cannot start. Fix what this check reports, and try again. If a file is wrong, correct it on the workstation:
 $report"
     if may_create; then
         start_new_cluster
