@@ -3,29 +3,10 @@
 use crate::jwt::Jwt;
 use crate::simple::{self, PREFIX_LEN, SimpleTokens};
 use crate::status_tokens::{Lifetime, StatusTokens};
-use crate::{AuthSnapshot, Error, Evictions, PasswordCache, Principal};
+use crate::{AuthSnapshot, Error, Evictions, Identity, PasswordCache};
 use model::{LogIndex, Rejection};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// User identified by a token or a certificate.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Identity {
-    /// User name.
-    pub user: String,
-    /// Auth revision of the credentials.
-    pub revision: u64,
-}
-
-impl Identity {
-    /// Returns the principal of a request of this user.
-    pub fn principal(&self) -> Principal<'_> {
-        Principal {
-            user: &self.user,
-            revision: self.revision,
-        }
-    }
-}
 
 /// Tokens of the type configured with `--auth-token`. Shared by all threads.
 #[derive(Debug)]
