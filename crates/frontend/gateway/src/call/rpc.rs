@@ -7,7 +7,7 @@ use super::guard::RpcMetricsGuard;
 use super::recheck::PermissionCheck;
 use super::response_body::{ResponseBody, RpcBody, StreamChecks};
 use super::termination::stream_termination;
-use crate::messages::decoded_size::held_bytes;
+use crate::messages::decoded_size::{FRAME_BYTES, held_bytes};
 use crate::messages::grpc_body::GrpcBody;
 use crate::messages::request_body::{RequestBody, RequestSource};
 use crate::messages::unary;
@@ -206,7 +206,7 @@ async fn open_account(
             match futures::poll!(&mut identifying) {
                 Poll::Ready(caller) => caller,
                 // Anyone can make up a token that has to wait, and the call has no charge yet.
-                Poll::Pending => match connection.client.memory.start_call() {
+                Poll::Pending => match charge_unread(connection) {
                     Ok(_charge) => identifying.await,
                     Err(status) => {
                         call.account = accounting.open(&connection.client.identity, method, "", call.started);
@@ -222,6 +222,13 @@ async fn open_account(
         Err(status) if is_refusal(&status) && method.rules().permission != Permission::Anyone => Err(status),
         _ => Ok(()),
     }
+}
+
+/// Charges a call that waits before its request is read.
+fn charge_unread(connection: &Connection) -> Result<CallCharge, Status> {
+    let mut charge = connection.client.memory.start_call()?;
+    charge.add(FRAME_BYTES)?;
+    Ok(charge)
 }
 
 /// Receives the request of an admitted call, checks its permission, and runs its handler. Sets `permission` if the

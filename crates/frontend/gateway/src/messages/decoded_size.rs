@@ -21,7 +21,7 @@ const TXN_BYTES_MIN: usize = 64 << 20;
 /// Memory for a field of any other request.
 const FIELD_BYTES: usize = 128;
 /// A longer message arrives in several frames, which are charged as they come.
-const FRAME_BYTES: usize = 16 << 10;
+pub(crate) const FRAME_BYTES: usize = 16 << 10;
 
 /// Returns the memory that a call keeps for its message while it waits, as far as nothing else accounts for it.
 pub(crate) fn held_bytes(method: Rpc, message: &[u8]) -> usize {

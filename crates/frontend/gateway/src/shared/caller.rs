@@ -124,12 +124,13 @@ impl Shared {
         .await
     }
 
-    /// Rejects a token from before a restore, which names an index that the cluster has not reached. The node would wait for
-    /// that index for longer than most clients wait for a response, so they would never log in again.
+    /// Rejects a token that names an index that the cluster has not reached, as soon as a read barrier shows that. The node
+    /// would wait for seconds. A client with a token from before a restore would then never log in again, and anyone could
+    /// fill the memory with waiting calls.
     async fn identify_token(&self, token: &str) -> node::Result<Caller> {
         let is_from_the_future = async {
             // Most waits are for a login at another member, and end sooner.
-            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            tokio::time::sleep(std::time::Duration::from_millis(2)).await;
             let is_ahead = || self.node.tokens().required_index(token) > Some(self.node.applied());
             is_ahead() && self.node.read_barrier().await.is_ok() && is_ahead()
         };

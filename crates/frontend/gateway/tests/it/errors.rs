@@ -175,47 +175,31 @@ async fn unread_errors_count_as_client_memory() {
     server.stop().await;
 }
 
-/// Fault: a waiting call is charged as a small one, whatever it keeps. A made-up token makes any call wait.
+/// Fault: a call is charged for the few bytes of its request, and not for what they become while it waits.
 #[tokio::test(flavor = "multi_thread")]
-async fn waiting_calls_are_charged_for_their_requests() {
+async fn a_call_is_charged_for_its_decoded_request() {
     let server = Server::with(Options {
-        client_memory_max: 1 << 20,
+        client_memory_max: 64 << 10,
         ..Options::default()
     })
     .await;
-    enable_auth(&server).await;
-    let read = pb::RequestOp {
-        request: Some(pb::request_op::Request::RequestRange(crate::support::get("k"))),
+    let nest = |txn, _| pb::TxnRequest {
+        success: vec![pb::RequestOp {
+            request: Some(pb::request_op::Request::RequestTxn(txn)),
+        }],
+        ..Default::default()
     };
-    let long = pb::RequestOp {
-        request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
-            key: "k".into(),
-            value: vec![0; 15_000].into(),
-            ..Default::default()
-        })),
+    let chain = (0..30).fold(pb::TxnRequest::default(), nest);
+    let chains = |count| pb::TxnRequest {
+        success: vec![chain.success[0].clone(); count],
+        ..Default::default()
     };
-    for (success, is_small) in [
-        (vec![read.clone()], true),
-        (vec![read; 128], false),
-        (vec![long], false),
-    ] {
-        let kv = server.kv().await;
-        let calls = (0..100).map(async |_| {
-            let mut request = tonic::Request::new(pb::TxnRequest {
-                success: success.clone(),
-                ..Default::default()
-            });
-            let token = "aaaaaaaaaaaaaaaa.99999999".parse().unwrap();
-            request.metadata_mut().insert("token", token);
-            kv.clone().txn(request).await.unwrap_err().code()
-        });
-        let codes = within(futures::future::join_all(calls)).await;
-        assert_eq!(
-            codes.iter().all(|code| *code == Code::Unauthenticated),
-            is_small,
-            "{codes:?}"
-        );
-    }
+    let mut kv = server.kv().await;
+    assert_eq!(
+        kv.txn(chains(12)).await.unwrap_err().code(),
+        Code::ResourceExhausted
+    );
+    kv.txn(chains(1)).await.unwrap();
     server.stop().await;
 }
 
