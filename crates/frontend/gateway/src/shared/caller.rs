@@ -1,6 +1,7 @@
 //! Identifies the caller of a request by a token in the metadata or by the client's certificate.
 
 use super::Shared;
+use super::token_waiters::TokenWaiter;
 use crate::status::{rejected, status};
 use crate::transport::refusal::refusal;
 use admission::client_identity::CertificateName;
@@ -128,6 +129,7 @@ impl Shared {
     /// would wait for seconds. A client with a token from before a restore would then never log in again, and anyone could
     /// fill the memory with waiting calls.
     async fn identify_token(&self, token: &str) -> node::Result<Caller> {
+        let _waiter = TokenWaiter::enter(self.memory.limit())?;
         let is_from_the_future = async {
             // Most waits are for a login at another member, and end sooner.
             tokio::time::sleep(std::time::Duration::from_millis(2)).await;

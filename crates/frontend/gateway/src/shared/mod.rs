@@ -17,6 +17,7 @@ pub(crate) mod recorded;
 pub(crate) mod refused_calls;
 pub(crate) mod rpc_thread;
 pub(crate) mod slow_requests;
+mod token_waiters;
 #[cfg(feature = "console")]
 pub(crate) mod turns;
 
