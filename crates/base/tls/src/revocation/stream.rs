@@ -24,7 +24,7 @@ enum Direction {
 
 impl Signal {
     /// Makes all further reads and writes fail. Returns false if they did already.
-    pub fn revoke(&self) -> bool {
+    pub(super) fn revoke(&self) -> bool {
         let was_revoked = self.is_revoked.swap(true, Ordering::AcqRel);
         self.wakers.iter().for_each(AtomicWaker::wake);
         !was_revoked

@@ -23,7 +23,12 @@ impl Default for PreviewQueue {
 
 impl PreviewQueue {
     /// Waits until a preview that takes `bytes` of `memory_limit` may run. It counts as running until the result is dropped.
-    pub async fn enter(&self, client: &Client, bytes: usize, memory_limit: usize) -> impl Send + use<> {
+    pub(crate) async fn enter(
+        &self,
+        client: &Client,
+        bytes: usize,
+        memory_limit: usize,
+    ) -> impl Send + use<> {
         let turn = self.turns.take(client).await;
         // A large one runs alone, so that neither it nor another preview fails for lack of memory. One share is left for
         // other requests.

@@ -28,12 +28,12 @@ pub(crate) struct QueryThread {
 
 impl QueryThread {
     /// Waits until the client has no other slice. Its next one waits until the result is dropped.
-    pub async fn turn(&self, client: &Client) -> OwnedMutexGuard<()> {
+    pub(crate) async fn turn(&self, client: &Client) -> OwnedMutexGuard<()> {
         self.turns.take(client).await
     }
 
     /// Runs a slice of a query, unless its caller has given up before its turn. A slice should take some milliseconds.
-    pub async fn run<T: Send + 'static>(
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
         slice: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Status> {

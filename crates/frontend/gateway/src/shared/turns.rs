@@ -20,7 +20,7 @@ pub(super) struct Turns(Mutex<HashMap<Client, Weak<tokio::sync::Mutex<()>>>>);
 
 impl Turns {
     /// Waits until the client has no other turn. Its next one waits until the result is dropped.
-    pub async fn take(&self, client: &Client) -> OwnedMutexGuard<()> {
+    pub(super) async fn take(&self, client: &Client) -> OwnedMutexGuard<()> {
         let turn = {
             let mut turns = self.0.lock();
             turns.get(client).and_then(Weak::upgrade).unwrap_or_else(|| {
