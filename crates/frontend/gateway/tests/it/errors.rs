@@ -195,10 +195,8 @@ async fn a_call_is_charged_for_its_decoded_request() {
         ..Default::default()
     };
     let mut kv = server.kv().await;
-    assert_eq!(
-        kv.txn(chains(12)).await.unwrap_err().code(),
-        Code::ResourceExhausted
-    );
+    let refused = kv.txn(chains(12)).await.unwrap_err();
+    assert_eq!(refused.message(), "etcdserver: too many requests");
     kv.txn(chains(1)).await.unwrap();
     server.stop().await;
 }
