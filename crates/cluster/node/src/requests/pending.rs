@@ -187,6 +187,8 @@ impl Drop for RequestGuard<'_> {
 pub(crate) struct AppliedIndexWaiters {
     applied: AtomicU64,
     waiting: Mutex<BTreeMap<u64, Vec<oneshot::Sender<()>>>>,
+    /// The number of waits until those that were given up are removed. Changed under the lock of `waiting`.
+    waits_until_sweep: AtomicU64,
 }
 
 impl AppliedIndexWaiters {
@@ -217,6 +219,16 @@ impl AppliedIndexWaiters {
         // Check under the lock: `advance` stores the index first and takes the lock afterwards.
         if self.applied.load(Ordering::Acquire) >= index {
             return None;
+        }
+        // A made-up token can name an index that is never reached. Sweeping in proportion to the size keeps a wait cheap.
+        if self.waits_until_sweep.fetch_sub(1, Ordering::Relaxed) == 0 {
+            waiting.retain(|_, senders| {
+                senders.retain(|sender| !sender.is_closed());
+                !senders.is_empty()
+            });
+            let remaining: usize = waiting.values().map(Vec::len).sum();
+            self.waits_until_sweep
+                .store(remaining as u64 + 64, Ordering::Relaxed);
         }
         let (sender, receiver) = oneshot::channel();
         waiting.entry(index).or_default().push(sender);
@@ -260,6 +272,20 @@ mod tests {
         drop(guard);
         assert!(requests.is_abandoned(&waiting));
         assert!(!requests.is_abandoned(&entry(0)));
+    }
+
+    /// Fault: each call with a made-up token leaves its wait behind, until the member runs out of memory.
+    #[test]
+    fn waits_that_were_given_up_are_removed() {
+        let waiters = AppliedIndexWaiters::default();
+        let mut kept = waiters.wait(1000).unwrap();
+        for number in 0..10_000 {
+            drop(waiters.wait(1000 + number % 2 * number));
+        }
+        let waiting = waiters.waiting.lock().values().map(Vec::len).sum::<usize>();
+        assert!(waiting < 100 && waiters.waiting.lock().len() < 100, "{waiting}");
+        waiters.advance(1000);
+        assert!(kept.try_recv().is_ok());
     }
 
     #[test]
