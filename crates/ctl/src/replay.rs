@@ -1,9 +1,9 @@
 //! Reads past changes through a watch, which is the only way that etcd's API offers.
 
 use bytes::Bytes;
-use client::pb::etcdserverpb::WatchCreateRequest;
+use client::pb::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use client::{Client, Watcher, kv};
-use model::KeyRange;
+use model::{KeyRange, Rejection};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -23,24 +23,38 @@ pub(crate) struct Replay {
 }
 
 impl Replay {
-    pub(crate) fn new(
+    /// If the first revision is compacted, [`Replay::event`] fails with the compacted revision.
+    pub(crate) async fn begin(
         client: &Client,
         range: &KeyRange,
         revisions: RangeInclusive<i64>,
         prev_kv: bool,
-    ) -> Replay {
+    ) -> client::Result<Replay> {
+        let probe = RangeRequest {
+            key: range.start().clone(),
+            revision: *revisions.start(),
+            count_only: true,
+            serializable: true,
+            ..Default::default()
+        };
+        // Quorate continues a watch that has missed nothing, except for one from revision 1.
+        let start_revision = match client.range(probe).await {
+            Err(error) if error.is(Rejection::Compacted) => 1,
+            Err(error) if !error.is(Rejection::FutureRevision) => return Err(error),
+            _ => *revisions.start(),
+        };
         let watcher = client.with_timeout(None).watch(WatchCreateRequest {
             key: range.start().clone(),
             range_end: range.range_end(),
-            start_revision: *revisions.start(),
+            start_revision,
             prev_kv,
             ..Default::default()
         });
-        Replay {
+        Ok(Replay {
             watcher,
             last: *revisions.end(),
             events: Default::default(),
-        }
+        })
     }
 
     /// Returns the next event, or `None` after the last revision.

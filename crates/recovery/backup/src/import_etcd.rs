@@ -58,7 +58,7 @@ impl BboltReader {
         ] {
             rows.put(ColumnFamily::Meta, key, value);
         }
-        self.restore(backend, 0, rows)
+        self.take_over(backend, rows)
     }
 
     /// Returns the members and the removed members as rows of a store.

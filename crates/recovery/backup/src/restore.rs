@@ -34,6 +34,18 @@ impl BboltReader {
     /// `bump` is added to the newest revision, and everything before the result is compacted. So a client that has seen
     /// newer revisions than those of the database never sees a revision twice.
     pub fn restore(&self, backend: Arc<dyn Backend>, bump: u64, rows: Batch) -> Result<Restored> {
+        self.load(backend, bump, rows, bump == 0)
+    }
+
+    /// Like [`BboltReader::restore`], for a member that continues the history of the database.
+    #[doc(hidden)]
+    pub fn take_over(&self, backend: Arc<dyn Backend>, rows: Batch) -> Result<Restored> {
+        // Only a restore by etcd's own tool leaves data in term 1, because the first election begins term 2.
+        let is_restored = self.applied().is_ok_and(|(_, term)| term.0 == 1);
+        self.load(backend, 0, rows, is_restored)
+    }
+
+    fn load(&self, backend: Arc<dyn Backend>, bump: u64, rows: Batch, is_fork: bool) -> Result<Restored> {
         let Some(mut load) = BulkLoad::begin(&*backend, self.bytes())? else {
             return Err(Error::Corrupt("restore requires an empty store".into()));
         };
@@ -47,6 +59,9 @@ impl BboltReader {
             }
             Err(_) => return Err(Error::Corrupt("revision bump is too large".into())),
         };
+        if is_fork {
+            load.note_fork();
+        }
         self.import_keys(&mut load)?;
 
         let mut batch = Batch::new();

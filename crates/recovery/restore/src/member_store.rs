@@ -27,6 +27,8 @@ pub(crate) fn replace_cluster(backend: Arc<dyn Backend>, bump: u64, rows: Batch)
         let bumped = writer.revision().0.checked_add_unsigned(bump).map(Revision);
         let bumped = bumped.ok_or_else(|| Error::Corrupt("revision bump is too large".into()))?;
         writer.import_position(bumped, bumped)?;
+    } else {
+        writer.note_fork();
     }
     let snapshot = backend.snapshot()?;
     for family in [ColumnFamily::Members, ColumnFamily::Meta] {

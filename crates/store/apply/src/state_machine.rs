@@ -224,6 +224,10 @@ impl StateMachine {
     ) -> Result<Result<(), Rejection>, Error> {
         failpoint::point!("beforeApplyOneConfChange");
         self.advance(index, term, None)?;
+        // Only a forced recovery adds a member that exists.
+        if matches!(change, Change::Add(member) if self.cluster.member(member.id).is_some()) {
+            self.writer.note_fork();
+        }
         // Members that run etcd count learners only here, so this must not be left to the proposing member.
         let rows = match self.cluster.apply(change, Some(self.options.learners_max)) {
             Ok(rows) => rows,

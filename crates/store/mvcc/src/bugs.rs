@@ -47,3 +47,31 @@ seeded_bugs::declare! {
         MissingHistoryHashed,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs that let a watcher continue across a gap in its history.
+    pub enum HistoryGapBug {
+        /// Compaction removes a tombstone without a record.
+        DeletionNotRecorded,
+        /// A merge of the record loses the result of the last one.
+        MergeDropsRecord,
+        /// A compacted put is overlooked if the key has changed again.
+        ReplacedPutOverlooked,
+        /// A tombstone that compaction has yet to remove is overlooked if the key was put again.
+        ReplacedTombstoneOverlooked,
+        /// A search also vouches for revisions that were compacted after its first step.
+        LaterCompactionTrusted,
+        /// The record counts as complete after a compaction by an older release.
+        OlderReleaseTrusted,
+        /// A forced recovery or a promotion that raises the revision leaves the floor below it.
+        RaisedRevisionIgnored,
+        /// A store from a snapshot file or from etcd counts as one with a complete record.
+        ImportIgnored,
+        /// A forced recovery that does not raise the revision leaves the floor as it is.
+        ForkIgnored,
+        /// Revisions that a lost history has used too count as ones that the watcher has seen.
+        ReusedRevisionsTrusted,
+        /// A member keeps its own floor when it installs the snapshot of another.
+        FloorOutlivesStore,
+    }
+}

@@ -77,7 +77,8 @@
 //! once. [`Store::compaction_step`] removes the rows later, in small steps that a crash can repeat. In the example, a
 //! compaction to 4 removes `a=1`, but keeps `b=x`, which a read at 4 still returns. The work depends on the number
 //! of changes and not on the number of keys. [`Store::purge_step`] then frees the space in `log`, by rewriting only the
-//! files that are mostly obsolete.
+//! files that are mostly obsolete. The store can still tell when a range last changed before T, which lets a watcher
+//! continue that has missed nothing (`compaction/search.rs`).
 
 mod bugs;
 mod change;
@@ -93,10 +94,14 @@ mod row_cache;
 mod store;
 mod write;
 
+#[doc(hidden)]
+pub use bugs::HistoryGapBug;
 pub use bugs::{ImportBug, MvccBug};
 pub use change::{KeyChange, RevisionChanges};
 pub use compaction::purge::PurgeProgress;
 pub use compaction::retained::NeededRows;
+#[doc(hidden)]
+pub use compaction::search::CompactedSearch;
 pub use compaction::step::{FinishedCompaction, Progress};
 pub use counts::usage::{Usage, UsageChanges};
 pub use error::{Error, Result};

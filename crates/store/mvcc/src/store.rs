@@ -1,5 +1,6 @@
 //! Handle to the store, shared by readers and background work.
 
+use crate::compaction::floor::Floor;
 use crate::compaction::purge::Purger;
 use crate::compaction::waiters::Waiters;
 use crate::counts::copies::CountHistory;
@@ -51,6 +52,7 @@ pub(crate) struct WriterState {
     pub backend: CachedBackend,
     pub meta: StoreMeta,
     pub compaction: CompactionProgress,
+    pub floor: Floor,
     /// Incremented when the backend is replaced, so that a compaction step begun on the old one is not applied to the
     /// new one.
     pub epoch: u64,
@@ -197,6 +199,7 @@ impl WriterState {
                 "compaction progress is beyond the compacted revision".into(),
             ));
         }
+        let floor = Floor::load(&*snapshot, &meta, &compaction)?;
         let counts = KeyCountIndex::new(index_rows::load(&*snapshot)?);
         let can_purge = backend.extents(ColumnFamily::Log)?.is_some();
         let backend = CachedBackend::open(backend, options)?;
@@ -216,6 +219,7 @@ impl WriterState {
             backend,
             meta,
             compaction,
+            floor,
             epoch: 0,
             removed: 0,
             usage_starts: None,

@@ -8,6 +8,7 @@
 
 use crate::Error;
 use crate::hub::Shared;
+use crate::overtaken::Searches;
 use crate::state::State;
 use crate::state::index::{Id, Index};
 use crate::state::ring::RevisionEvents;
@@ -38,6 +39,7 @@ const MATCHES_MAX: usize = 1 << 18;
 #[derive(Default)]
 pub(crate) struct HistoryCursor {
     next: Revision,
+    searches: Searches,
 }
 
 /// Consecutive revisions, `from..=last_revision`, and their changes.
@@ -82,7 +84,9 @@ impl Shared {
         if let Some(batch) = self.read_history(&mut cursor)? {
             self.serve(&batch);
         }
-        Ok(self.with_state(|state, _| !state.unsynced.is_empty()))
+        let is_searching = cursor.searches.advance(self)?;
+        Ok(is_searching
+            || self.with_state(|state, _| !state.unsynced.is_empty() || !state.overtaken.is_empty()))
     }
 
     fn read_ring(&self) -> Option<HistoryBatch> {
@@ -102,9 +106,9 @@ impl Shared {
     }
 
     fn read_history(&self, cursor: &mut HistoryCursor) -> Result<Option<HistoryBatch>, Error> {
-        let found = self.with_state(|state, wakers| {
+        let found = self.with_state(|state, _| {
             let view = state.store.view();
-            state.cancel_compacted(view.compacted(), wakers);
+            state.note_overtaken(view.compacted());
             let evicted_up_to = (state.ring.evicted_up_to(), Id::MAX);
             let next = (cursor.next, 0);
             let mut waiting = (next <= evicted_up_to)

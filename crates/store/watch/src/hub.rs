@@ -194,7 +194,7 @@ impl Hub {
     }
 
     /// Updates the hub after a snapshot from the leader has replaced the store. Synced watchers read the revisions they
-    /// missed from the history, or are canceled if those are compacted.
+    /// missed from the history, or are canceled if changes of their keys are compacted.
     pub fn on_snapshot_installed(&self) {
         self.shared.update(|state, _| {
             let revision = state.store.view().revision();
@@ -247,6 +247,7 @@ impl Shared {
             (
                 result,
                 !state.unsynced.is_empty()
+                    || !state.overtaken.is_empty()
                     || state.has_closed()
                     || state.ring.has_grown()
                     || state.progress_timer.has_unscheduled(),

@@ -42,8 +42,9 @@
 //! under the lock that `publish` holds, and only if its position is right after the last published revision. A commit
 //! that arrives during a catch-up leaves the watcher unsynced for another pass. So no revision is skipped or sent twice.
 //!
-//! The history is not kept for ever. If a compaction passes the position of a watcher, the hub cancels it and names the
-//! compacted revision. The client then has to list its keys again.
+//! The history is not kept for ever. If a compaction passes the position of a watcher, the hub asks the store whether any
+//! compacted change was in its range (`overtaken.rs`). If the store proves that none was, the watcher continues after the
+//! compacted revision. Otherwise the hub cancels it and names that revision, and the client has to list its keys again.
 //!
 //! # Progress
 //!
@@ -60,6 +61,7 @@ mod catch_up;
 mod error;
 mod hub;
 mod options;
+mod overtaken;
 #[cfg(all(test, feature = "shuttle"))]
 mod shuttle_tests;
 mod state;

@@ -47,6 +47,7 @@ pub(crate) struct Session<'a> {
     has_auth: bool,
     /// Largest revision in a response header so far.
     revision: i64,
+    compacted: i64,
     /// Steps as they were sent, with resolved revisions.
     sent: Vec<Step>,
 }
@@ -61,6 +62,7 @@ impl<'a> Session<'a> {
             closed: BTreeMap::new(),
             has_auth: false,
             revision: 1,
+            compacted: 0,
             sent: Vec::new(),
         }
     }
@@ -95,7 +97,9 @@ impl<'a> Session<'a> {
     }
 
     async fn play_one(&mut self, step: &Step) -> Outcome {
-        let step = step.with_revision(self.revision);
+        let step = step
+            .with_revision(self.revision)
+            .without_compacted_start(self.compacted);
         self.sent.push(step.clone());
         match step.method.name() {
             "Watch" => return self.watch(&step).await,
@@ -149,6 +153,10 @@ impl<'a> Session<'a> {
             && let Some(revision) = header.get_field_by_name("revision")
         {
             self.revision = self.revision.max(revision.as_i64().unwrap_or(0));
+        }
+        if step.method.name() == "Compact" {
+            let revision = step.request.get_field_by_name("revision");
+            self.compacted = revision.and_then(|revision| revision.as_i64()).unwrap_or(0);
         }
         if let name @ ("AuthEnable" | "AuthDisable") = step.method.name() {
             self.has_auth = name == "AuthEnable";

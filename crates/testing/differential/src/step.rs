@@ -46,6 +46,18 @@ impl Step {
         resolve(&mut step.request, revision);
         step
     }
+
+    /// Makes a watch from a compacted revision start at 1. From any other, Quorate continues it if it has missed nothing.
+    pub(crate) fn without_compacted_start(mut self, compacted: i64) -> Step {
+        if self.request.has_field_by_name("create_request")
+            && let Some(Value::Message(create)) = self.request.get_field_by_name_mut("create_request")
+            && let Some(Value::I64(start)) = create.get_field_by_name_mut("start_revision")
+            && (1..compacted).contains(start)
+        {
+            *start = 1;
+        }
+        self
+    }
 }
 
 fn resolve(message: &mut DynamicMessage, revision: i64) {

@@ -36,6 +36,7 @@ fn likely_plot(name: &str) -> Option<Plot> {
         "WatchNotRestored" | "LogReleasedAfterSnapshot" => Plot::Stress(Stress::LaggingWatches),
         "SnapshotWithoutLeases" | "LogReleasedEarly" => Plot::Stress(Stress::Snapshots),
         "CompactionDropsTombstone" | "ProgressBeforeEvents" => Plot::Stress(Stress::Compactions),
+        "HistoryGapBug" => Plot::Stress(Stress::Compactions),
         "CheckpointWithoutHeldWrites" => Plot::Stress(Stress::SlowSnapshots),
         "RevokeForwarded" => Plot::Stress(Stress::PausedExpiry),
         "RevokeByFollower" | "RenewedWithoutLeadership" => Plot::Stress(Stress::PausedRenewals),
@@ -90,6 +91,7 @@ fn likely_plot(name: &str) -> Option<Plot> {
         "HangingMemberCounts" => Plot::Damage(Damage::HangingDisk),
         "HeldWritesMissing" => Plot::Damage(Damage::SlowSource),
         "RevisionNotRaised" | "StrandedReplicaWaits" | "PromotionBug" => action("lose the first site"),
+        "RaisedRevisionIgnored" => action("lose the first site"),
         "LogNotHeld" | "LogNotCompared" => action("force a promotion"),
         "ReplicaIsReplaced" => action("lose a replica and a voter"),
         "FlagsAreMembership" | "UsedIdReused" => action("wipe"),
@@ -127,6 +129,9 @@ impl Bug {
         let mut paths = vec![
             lineage::LineageBug::IndexMeansSameHistory.path(),
             archive::HistoryBug::LastStartedIsCurrent.path(),
+            mvcc::HistoryGapBug::DeletionNotRecorded.path(),
+            mvcc::HistoryGapBug::RaisedRevisionIgnored.path(),
+            mvcc::HistoryGapBug::ReplacedPutOverlooked.path(),
         ];
         macro_rules! add {
             ($($bugs:ty)*) => { $(paths.extend(<$bugs>::ALL.iter().map(|bug| bug.path()));)* };

@@ -119,7 +119,7 @@ async fn replay(
     last: i64,
     limit: usize,
 ) -> client::Result<VecDeque<Row>> {
-    let mut replay = Replay::new(client, range, base..=last, false);
+    let mut replay = Replay::begin(client, range, base..=last, false).await?;
     let mut rows = VecDeque::<Row>::new();
     while let Some(kv::Event { kv, .. }) = replay.event().await? {
         if kv.mod_revision == base {

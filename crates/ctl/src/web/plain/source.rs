@@ -80,7 +80,7 @@ impl Remote {
 
     /// Replays the revisions from `first` to `last` with a watch.
     async fn replay(&self, read: &HistoryRead<'_>, first: i64, last: i64) -> client::Result<Window> {
-        let mut replay = Replay::new(&self.client, read.range, first..=last, true);
+        let mut replay = Replay::begin(&self.client, read.range, first..=last, true).await?;
         let encode = |kv: KeyValue| -> Bytes {
             let value = if read.with_values { kv.value } else { Bytes::new() };
             KeyValue { value, ..kv }.encode_to_vec().into()

@@ -221,8 +221,11 @@ impl WatchHub {
         };
         let compacted = response.compact_revision;
         for (watcher_id, from) in shared.watchers {
-            if compacted > 0 && from >= compacted && !client::Continuity::has_ended(response) {
-                // Joined ahead of the watch, and needs none of the compacted history.
+            if compacted > 0
+                && (from >= compacted || from > shared.next.max(1))
+                && !client::Continuity::has_ended(response)
+            {
+                // Joined ahead of the watch, and may have missed nothing.
                 let id = self.subscribe(watcher_id, &shared.interest, from);
                 self.confirm(watcher_id, id);
                 continue;

@@ -111,7 +111,7 @@ impl Database {
         }
         let reader = self.reader.observed(log_progress("importing"));
         reader
-            .and_then(|reader| reader.restore(backend, 0, rows))
+            .and_then(|reader| reader.take_over(backend, rows))
             .at(&self.path)
     }
 }

@@ -12,6 +12,7 @@
 //! committed when the step gets the lock, the step removes the deletion from `versions`. If the put is still
 //! uncommitted, the step removes the tombstone, and the writer checks for that once it gets the lock.
 
+use super::deletions::Deletions;
 use crate::format::kv::Fields;
 use crate::format::meta::{COMPACTION_PROGRESS_KEY, CompactionJob, CompactionProgress, StoreMeta};
 use crate::format::{LogRow, Row, first_key_of, is_landmark, log_revision, version_key};
@@ -149,6 +150,7 @@ impl Store {
             reclaimed: state.compaction.reclaimed + garbage.bytes,
         };
         batch.put(ColumnFamily::Meta, COMPACTION_PROGRESS_KEY, compaction.encode());
+        state.floor.save(&state.meta, &compaction, &mut batch);
         failpoint::point!(if next.is_some() => "compactBeforeCommitBatch", "compactBeforeSetFinishedCompact");
         state.backend.write(batch)?;
         failpoint::point!(if next.is_some() => "compactAfterCommitBatch", "compactAfterSetFinishedCompact");
@@ -237,7 +239,7 @@ impl GarbageBatch {
         let (start, end) = (job.next.encode(), RevisionKey { main, sub }.encode());
         let bounds = (Bound::Included(&start[..]), Bound::Included(&end[..]));
         let mut cursor = snapshot.scan(ColumnFamily::Log, bounds)?;
-        let mut scanned = 0;
+        let (mut scanned, mut deletions) = (0, Deletions::default());
         while let Some((row_key, row)) = cursor.next()? {
             let at = log_revision(row_key)?;
             if scanned == max {
@@ -262,6 +264,7 @@ impl GarbageBatch {
             }
             if row.kind == EventKind::Delete && at.main < job.target {
                 garbage.remove_log_row(key, at, row.kv.len() as u64);
+                deletions.add(key, at.main);
                 if is_tombstone(snapshot, key, at)? {
                     garbage.tombstones.push((Bytes::copy_from_slice(key), at));
                 } else {
@@ -269,6 +272,7 @@ impl GarbageBatch {
                 }
             }
         }
+        deletions.save(snapshot, &mut garbage.batch)?;
         Ok(garbage)
     }
 

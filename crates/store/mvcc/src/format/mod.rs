@@ -9,6 +9,9 @@
 //! meta      "mvcc/head"                      -> format (1), revision, compacted, previous, written, allocated (8 each),
 //!                                               and in format 3 the last revision of format 2 (8)
 //! meta      "mvcc/sweep"                     -> finished, target, next main, next sub, reclaimed (8 each)
+//! meta      "mvcc/floor"                     -> floor, compacted (8 each), the row of "mvcc/sweep"
+//! meta      "mvcc/deleted"                   -> number of the following rows, bytes added since their last merge (4 each)
+//! meta      "mvcc/deleted/", number (4)      -> spans of keys with compacted deletions, see compaction/spans.rs
 //! meta      "mvcc/undo/", number (8)         -> the rows that a spilled batch has replaced, see write/undo.rs
 //! meta      "mvcc/separated"                 -> lowest user key whose small value may be in `log` only
 //! meta      "mvcc/inline"                    -> user key from which all small values are in `current`

@@ -4,9 +4,10 @@
 //! store before it is complete, so the keys are counted once at the end, and a new key needs no lookup.
 
 use super::import_rules::{Imported, superseded};
+use crate::compaction::floor::Floor;
 use crate::counts::index_rows;
 use crate::format::kv::Fields;
-use crate::format::meta::{STORE_META_KEY, StoreMeta};
+use crate::format::meta::{CompactionProgress, STORE_META_KEY, StoreMeta};
 use crate::format::{ALL_ROWS, EncodedChange, ReplacedRow, Row, current_row, version_key, version_kind};
 use crate::{Error, Options, Result, Sizes};
 use bytes::Bytes;
@@ -56,6 +57,7 @@ pub struct BulkLoad<'a> {
     versions: Vec<(Bytes, Bytes)>,
     run_bytes: usize,
     seen: KeyFilter,
+    is_fork: bool,
 }
 
 impl<'a> BulkLoad<'a> {
@@ -77,6 +79,7 @@ impl<'a> BulkLoad<'a> {
             current: HashMap::new(),
             versions: Vec::new(),
             run_bytes: 0,
+            is_fork: false,
             seen: KeyFilter::new((source_bytes / SOURCE_BYTES_PER_FILTER_BYTE).min(FILTER_BYTES_MAX)),
         }))
     }
@@ -104,6 +107,12 @@ impl<'a> BulkLoad<'a> {
             self.write_run()?;
         }
         Ok(())
+    }
+
+    /// Does what [`Writer::note_fork`](crate::Writer::note_fork) does, for the completed store.
+    #[doc(hidden)]
+    pub fn note_fork(&mut self) {
+        self.is_fork = true;
     }
 
     /// Completes the store as [`Writer::import_position`](crate::Writer::import_position) does, without a flush. Passes each
@@ -148,6 +157,14 @@ impl<'a> BulkLoad<'a> {
         if self.meta != StoreMeta::default() {
             self.batch
                 .put(ColumnFamily::Meta, STORE_META_KEY, self.meta.encode());
+        }
+        let floor = if self.is_fork {
+            Floor::after_fork(revision)
+        } else {
+            Floor::after_import(revision)
+        };
+        if floor.0 > Revision::EMPTY_STORE {
+            floor.save(&self.meta, &CompactionProgress::default(), &mut self.batch);
         }
         self.write_batch()?;
         Ok(total)

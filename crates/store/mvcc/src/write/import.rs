@@ -1,11 +1,13 @@
 //! Import of history from an etcd database or a backup.
 
 use super::import_rules::superseded;
+use crate::compaction::floor::Floor;
 use crate::counts::copies::CountHistory;
 use crate::format::EncodedChange;
-use crate::{Error, Result, Writer};
+use crate::{Error, HistoryGapBug, Result, Writer};
 use bytes::Bytes;
 use model::{EventKind, Revision, RevisionKey};
+use seeded_bugs::seeded_bug;
 
 impl Writer {
     /// Adds one version from another store. `kv` is its encoded `mvccpb.KeyValue`, of which a delete needs only the
@@ -31,8 +33,10 @@ impl Writer {
     ///
     /// Fails if either revision would decrease, if `compacted` is above `revision`, or if a readable version deletes a
     /// key that does not exist.
+    #[seeded_bug(HistoryGapBug::RaisedRevisionIgnored, Floor::after_import(..) => self.floor)]
     pub fn import_position(&mut self, revision: Revision, compacted: Revision) -> Result<()> {
         self.imported.set_position(&mut self.meta, revision, compacted)?;
+        self.floor = Floor::after_import(revision);
         self.has_import = true;
         Ok(())
     }

@@ -5,6 +5,7 @@ use super::overlay::{Overlay, Version};
 use super::prefetched::PrefetchedRows;
 use super::undo;
 use crate::change::{KeyChange, RevisionChanges};
+use crate::compaction::floor::Floor;
 use crate::counts::copies::CountHistory;
 use crate::counts::index::KeyCountIndex;
 use crate::counts::index_rows;
@@ -16,7 +17,7 @@ use crate::read::reader::Reader;
 use crate::read::version::{Arena, Order};
 use crate::row_cache::CacheWarmer;
 use crate::store::{Shared, WriterState};
-use crate::{Error, MvccBug, Result, Sizes, Tx, UsageChanges, View};
+use crate::{Error, HistoryGapBug, MvccBug, Result, Sizes, Tx, UsageChanges, View};
 use bytes::Bytes;
 use model::{EventKind, KeyRange, Rejection, Revision, RevisionKey};
 use seeded_bugs::seeded_bug;
@@ -42,6 +43,7 @@ pub struct Writer {
     committed: StoreMeta,
     /// Including finished requests that are not committed yet.
     pub(super) meta: StoreMeta,
+    pub(super) floor: Floor,
     /// Including uncommitted changes, before chunks are split or merged.
     counts: KeyCountIndex,
     pub(super) count_history: CountHistory,
@@ -77,7 +79,7 @@ pub struct Writer {
 impl Writer {
     pub(crate) fn new(shared: Arc<Shared>) -> Writer {
         let state = shared.state.lock();
-        let (meta, warmer) = (state.meta, state.backend.warmer());
+        let (meta, floor, warmer) = (state.meta, state.floor, state.backend.warmer());
         drop(state);
         let counts = shared.view.load().counts.clone();
         Writer {
@@ -85,6 +87,7 @@ impl Writer {
             base: None,
             committed: meta,
             meta,
+            floor,
             counts,
             count_history: CountHistory::default(),
             touched: BTreeSet::new(),
@@ -207,6 +210,14 @@ impl Writer {
         Ok(())
     }
 
+    /// Records that clients may have seen other writes with the next revisions, in a history that is lost. Takes effect
+    /// with the next commit that has rows.
+    #[doc(hidden)]
+    #[seeded_bug(HistoryGapBug::ForkIgnored, return)]
+    pub fn note_fork(&mut self) {
+        self.floor = Floor::after_fork(self.meta.revision);
+    }
+
     /// Writes the open batch to the backend and publishes the new view. Returns the changes in revision order. Does
     /// nothing if there are no changes.
     #[seeded_bug(MvccBug::PrefetchedRowsKept, self.prefetched.clear() => ())]
@@ -298,6 +309,9 @@ impl Writer {
         if meta != state.meta {
             batch.put(ColumnFamily::Meta, STORE_META_KEY, meta.encode());
         }
+        if self.floor != state.floor || meta.compacted != state.meta.compacted {
+            self.floor.save(&meta, &state.compaction, &mut batch);
+        }
         failpoint::point!("storeBeforeWrite");
         // Only the newest row of each key, in key order, which is the fastest for an LSM tree to ingest.
         state.backend.commit(batch, self.overlay.rows())?;
@@ -336,7 +350,7 @@ impl Writer {
             _pin: state.pin.clone(),
         });
         let has_written = meta.revision != state.meta.revision;
-        state.meta = meta;
+        (state.meta, state.floor) = (meta, self.floor);
         if has_written {
             failpoint::point!("beforeWritebackBuf");
         }
@@ -354,6 +368,7 @@ impl Writer {
 
     /// Replaces the backend, for example by an installed snapshot, and drops uncommitted changes. Existing handles stay
     /// valid and return the new state with their next view. Views taken before still show the old state.
+    #[seeded_bug(HistoryGapBug::FloorOutlivesStore, *state = new => { let own = state.floor; _; state.floor = own })]
     pub fn restore(&mut self, backend: Arc<dyn Backend>) -> Result<()> {
         let (new, view) = WriterState::load(backend, self.shared.options)?;
         let view = Arc::new(view);

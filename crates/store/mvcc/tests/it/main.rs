@@ -7,6 +7,7 @@ mod charges;
 mod compaction;
 mod engines;
 mod faults;
+mod gaps;
 mod hashes;
 mod import;
 mod model;

@@ -15,7 +15,7 @@ impl State {
     #[seeded_bug(SeededBug::WatchNotRestored, self.ring.check_invariants(..) => ())]
     pub fn check_invariants(&self) {
         self.ring.check_invariants(self.revision);
-        let (mut synced, mut unsynced) = (0, 0);
+        let (mut synced, mut unsynced, mut overtaken) = (0, 0, 0);
         for (id, entry) in self.watchers.iter() {
             let watch_id = entry.watcher.watch_id;
             let stream = self.streams.get(&entry.stream);
@@ -46,6 +46,13 @@ impl State {
                         entry.next
                     );
                 }
+                SyncState::Overtaken => {
+                    overtaken += 1;
+                    assert!(
+                        self.overtaken.contains(&(entry.next, id)),
+                        "overtaken watcher {id} is not queued"
+                    );
+                }
                 SyncState::CatchingUp | SyncState::Blocked => {}
             }
         }
@@ -53,6 +60,10 @@ impl State {
         assert!(
             (indexed, queued) == (synced, unsynced),
             "{indexed} watchers are in the index and {queued} are queued, but {synced} are synced and {unsynced} unsynced"
+        );
+        assert!(
+            self.overtaken.len() == overtaken,
+            "a watcher is queued as overtaken, but is not"
         );
         assert!(
             self.synced == synced,

@@ -4,6 +4,7 @@
 //! * a watcher is in the index exactly while it is [`SyncState::Synced`]; it has then been sent every matching change
 //!   up to `revision`, or waits for a later revision;
 //! * a watcher that is [`SyncState::Unsynced`] is in `unsynced` under its `next`, which is at most `revision`;
+//! * a watcher that is [`SyncState::Overtaken`] is in `overtaken` under its `next`;
 //! * the ring holds every revision after `evicted_up_to` and up to `revision`.
 
 mod deliver;
@@ -23,7 +24,6 @@ use index::{Id, Index};
 use model::Revision;
 use mvcc::{Read, RevisionChanges, Store};
 use progress::ProgressTimer;
-use requests::cancel_compacted;
 use ring::{RevisionEvents, Ring};
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::{BTreeMap, BTreeSet, btree_map};
@@ -38,6 +38,7 @@ pub(crate) struct State {
     pub revision: Revision,
     pub watchers: WatcherSlab,
     pub unsynced: BTreeSet<(Revision, Id)>,
+    pub overtaken: BTreeSet<(Revision, Id)>,
     /// Ordered, so that streams are woken and closed in the same order every time.
     pub streams: BTreeMap<u64, Stream>,
     pub progress_timer: ProgressTimer,
@@ -87,6 +88,7 @@ impl State {
             store,
             watchers: WatcherSlab::default(),
             unsynced: BTreeSet::new(),
+            overtaken: BTreeSet::new(),
             streams: BTreeMap::new(),
             progress_timer,
             held_views: Default::default(),
@@ -220,16 +222,26 @@ impl State {
         next
     }
 
-    /// Cancels watchers whose next revision is compacted and no longer in the ring.
-    pub fn cancel_compacted(&mut self, compacted: Revision, wakers: &mut Vec<Waker>) {
+    /// Moves the unsynced watchers to `overtaken` whose next revision is compacted and no longer in the ring.
+    pub fn note_overtaken(&mut self, compacted: Revision) {
         while let Some((next, id)) = self.unsynced.first().copied() {
             if next >= compacted || next > self.ring.evicted_up_to() {
                 return;
             }
-            match self.remove(id) {
-                Some(entry) => cancel_compacted(&entry.watcher, compacted, wakers),
-                None => _ = self.unsynced.pop_first(),
+            self.unsynced.pop_first();
+            self.schedule_resumed(id, compacted);
+        }
+    }
+
+    /// Like [`State::schedule_watcher`], but never serves compacted revisions from the ring: whether a watch can be
+    /// resumed must not depend on what a member happens to have in memory.
+    pub fn schedule_resumed(&mut self, id: Id, compacted: Revision) {
+        match self.watchers.get_mut(id) {
+            Some(entry) if entry.next < compacted => {
+                entry.sync_state = SyncState::Overtaken;
+                self.overtaken.insert((entry.next, id));
             }
+            _ => self.schedule_watcher(id),
         }
     }
 
@@ -275,6 +287,9 @@ impl State {
             }
             SyncState::Unsynced => {
                 self.unsynced.remove(&(entry.next, id));
+            }
+            SyncState::Overtaken => {
+                self.overtaken.remove(&(entry.next, id));
             }
             SyncState::CatchingUp | SyncState::Blocked => {}
         }

@@ -1,5 +1,6 @@
 //! Handling of client requests and their responses.
 
+use super::index::Id;
 use super::progress::Occasion;
 use super::watcher::{Entry, SyncState, Watcher, requested_range, watcher_bytes};
 use super::{State, Stream, WATCHERS_PER_STEP};
@@ -55,10 +56,6 @@ impl State {
             ..Default::default()
         };
         watcher.queue.enqueue_control(response, None, wakers);
-        if watcher.start > Revision(0) && watcher.start < view.compacted() {
-            cancel_compacted(&watcher, view.compacted(), wakers);
-            return None;
-        }
 
         if watcher.start > self.revision {
             stream.not_started.insert((watcher.start, watch_id));
@@ -69,6 +66,7 @@ impl State {
         }
         let next = match watcher.start {
             Revision(0) => current.next(),
+            start if start < view.compacted() => start,
             start => self.ring.skip_unmatched(start, &watcher.range),
         };
         let queue = watcher.queue.clone();
@@ -81,7 +79,7 @@ impl State {
         });
         stream.ids.insert(watch_id, id);
         queue.set_watchers(stream.ids.len());
-        self.schedule_watcher(id);
+        self.schedule_resumed(id, view.compacted());
         Some(watch_id)
     }
 
@@ -124,6 +122,21 @@ impl State {
                 .queue
                 .enqueue_control(response, Some(&entry.watcher), wakers);
         }
+    }
+
+    /// Cancels a watcher that may have missed a compacted change. As in etcd, the header revision is 0 and there is no reason.
+    pub fn cancel_compacted(&mut self, id: Id, compacted: Revision, wakers: &mut Vec<Waker>) {
+        let Some(Entry { watcher, .. }) = self.remove(id) else {
+            return;
+        };
+        let response = WatchResponse {
+            header: header(Revision(0)),
+            watch_id: watcher.watch_id,
+            canceled: true,
+            compact_revision: compacted.0,
+            ..Default::default()
+        };
+        watcher.queue.enqueue_control(response, Some(&watcher), wakers);
     }
 
     /// Sends a progress response for all watchers of a stream, unless one is unsynced or waits for its start revision.
@@ -202,16 +215,4 @@ impl Stream {
         self.next_id += 1;
         Some(self.next_id - 1)
     }
-}
-
-/// Cancels a watcher whose next revision is compacted. As in etcd, the header revision is 0 and there is no reason.
-pub(crate) fn cancel_compacted(watcher: &Watcher, compacted: Revision, wakers: &mut Vec<Waker>) {
-    let response = WatchResponse {
-        header: header(Revision(0)),
-        watch_id: watcher.watch_id,
-        canceled: true,
-        compact_revision: compacted.0,
-        ..Default::default()
-    };
-    watcher.queue.enqueue_control(response, Some(watcher), wakers);
 }

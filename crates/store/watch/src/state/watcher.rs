@@ -122,6 +122,8 @@ pub(crate) struct Entry {
 pub(crate) enum SyncState {
     /// Up to date, and in the index at this slot.
     Synced { slot: u32 },
+    /// Its next revision is compacted, and it waits for a search of its range.
+    Overtaken,
     /// Behind, and waits to be caught up.
     Unsynced,
     /// Being caught up, without the hub's lock.

@@ -33,8 +33,7 @@ impl WatchSender {
     /// Creates a watcher or rejects the request, and queues the response. The gateway must check permissions before
     /// (see [`WatchSender::reject`]).
     ///
-    /// Returns the watch id; `None` if the request was rejected, or the watcher was canceled at once because its start
-    /// is compacted.
+    /// Returns the watch id; `None` if the request was rejected.
     pub fn create(&self, request: &WatchCreateRequest) -> Option<i64> {
         self.shared
             .update(|state, wakers| state.create(self.stream, request, wakers))

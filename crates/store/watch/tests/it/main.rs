@@ -3,6 +3,7 @@
 mod audience;
 mod guarantees;
 mod many;
+mod overtaken;
 mod reserve;
 mod script;
 mod together;

@@ -3,6 +3,7 @@
 mod meetings;
 mod newcomers;
 mod promotion;
+mod quiet_watchers;
 mod standby;
 
 use super::steps::{HOSTS, Operator};
@@ -110,7 +111,10 @@ pub const ACTIONS: [(&str, Action); 49] = [
 ];
 
 /// Actions that need an undisturbed cluster. No seed draws them: a run asks for one by name, and takes it once.
-const DIRECTED_ACTIONS: [(&str, Action); 4] = [
+const DIRECTED_ACTIONS: [(&str, Action); 5] = [
+    ("lose a watched write", |run, host| {
+        run.lose_watched_write(host % VOTERS)
+    }),
     ("forget a request to force", |run, host| {
         run.forget_force_request(host % VOTERS)
     }),

@@ -349,9 +349,11 @@ fn check_auth_separate(batch: &Batch) -> Result<()> {
 fn is_replicated(family: ColumnFamily, key: &[u8]) -> bool {
     match family {
         ColumnFamily::Lease | ColumnFamily::LeaseKeys | ColumnFamily::Auth | ColumnFamily::Members => true,
+        ColumnFamily::Meta if key.starts_with(b"mvcc/deleted") => false,
         ColumnFamily::Meta => !matches!(
             key,
             b"mvcc/sweep"
+                | b"mvcc/floor"
                 | b"mvcc/separated"
                 | b"mvcc/inline"
                 | b"applied_index"

@@ -54,3 +54,25 @@ full_tests! {
 seeded_bugs::test_detection!(outdated_force_requests_are_detected, startup::ForceBug, || {
     forget_force_requests().is_err()
 });
+
+fn lose_watched_writes() -> Result<u64, String> {
+    let plot = Plot::Operator(Some("lose a watched write"));
+    let reports = (0..12)
+        .map(|seed| run_seed(seed, Some(plot.config(seed)), false).map_err(|failure| failure.to_string()));
+    reports
+        .map(|report| Ok(report?.totals["watchers of lost writes"]))
+        .sum()
+}
+
+full_tests! {
+    the_watcher_of_a_lost_write_lists_again => assert!(lose_watched_writes().unwrap() >= 8),
+}
+
+#[cfg(feature = "bugs")]
+#[test]
+fn watchers_that_miss_a_recovery_are_detected() {
+    use mvcc::HistoryGapBug::{ForkIgnored, ImportIgnored, ReusedRevisionsTrusted};
+    let bugs = [ForkIgnored, ImportIgnored, ReusedRevisionsTrusted].map(|bug| bug.path());
+    let missed = seeded_bugs::local::undetected(bugs.into_iter(), || lose_watched_writes().is_err());
+    assert!(missed.is_empty(), "seeded bugs were not detected: {missed:?}");
+}

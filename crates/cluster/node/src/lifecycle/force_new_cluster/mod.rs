@@ -155,7 +155,8 @@ fn removes(entry: &wal::Entry, member: MemberId) -> bool {
 }
 
 /// Returns the changes that make this member a voter. A learner could not elect itself. The log may change the member
-/// before them, and a change that is no longer needed has no effect.
+/// before them, and a change that is no longer needed has no effect. There is always an addition, by which the store
+/// recognizes the force.
 #[seeded_bug(ForceBug::StaysLearner, vec![unknown, Change::Promote(own)] => vec![unknown])]
 fn promotions(own: MemberId, cluster: &Cluster) -> Vec<ConfChange> {
     let unknown = Change::Add(Member {
@@ -166,9 +167,8 @@ fn promotions(own: MemberId, cluster: &Cluster) -> Vec<ConfChange> {
         client_urls: Vec::new(),
     });
     let changes = match cluster.member(own) {
-        Some(member) if member.is_learner => vec![Change::Promote(own)],
-        Some(member) => vec![Change::Add(member.clone())],
-        None => vec![unknown, Change::Promote(own)],
+        Some(member) if !member.is_learner => vec![Change::Add(member.clone())],
+        _ => vec![unknown, Change::Promote(own)],
     };
     let encode = |change: Change| ConfChange {
         kind: ADD_VOTER,

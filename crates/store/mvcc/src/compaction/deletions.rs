@@ -1,0 +1,116 @@
+//! A bounded record of the deletions whose tombstones compaction has removed.
+//!
+//! It consists of [spans](super::spans) in numbered rows. Each step appends one row, in the batch that removes the
+//! tombstones. When the rows become too many or too large, a step merges all of them into the first. Nothing is kept in
+//! memory, so the record always matches the view that it is read from, also after a crash or in another member's snapshot.
+
+use super::spans::{self, Span};
+use crate::{Error, HistoryGapBug, Result};
+use bytes::Bytes;
+use model::{KeyRange, Revision};
+use seeded_bugs::seeded_bug;
+use storage::{Batch, ColumnFamily, Snapshot};
+
+/// Key of the [`Extent`], and prefix of the numbered rows.
+const KEY: &[u8] = b"mvcc/deleted";
+const ROWS_MAX: u32 = 64;
+/// Limit of the rows after the first.
+const APPENDED_BYTES_MAX: usize = 512 << 10;
+
+/// The deletions of one compaction step.
+#[derive(Default)]
+pub(super) struct Deletions {
+    row: Vec<u8>,
+}
+
+impl Deletions {
+    #[seeded_bug(HistoryGapBug::DeletionNotRecorded, return)]
+    pub(super) fn add(&mut self, key: &[u8], revision: Revision) {
+        Span::of_key(key, revision).encode(&mut self.row);
+    }
+
+    /// Adds them to the record in `rows`.
+    #[seeded_bug(HistoryGapBug::MergeDropsRecord, 0..extent.rows => 1..extent.rows)]
+    pub(super) fn save(self, rows: &dyn Snapshot, batch: &mut Batch) -> Result<()> {
+        if self.row.is_empty() {
+            return Ok(());
+        }
+        let extent = Extent::load(rows)?;
+        let appended_bytes = extent.appended_bytes as usize + self.row.len();
+        if extent.rows < ROWS_MAX && appended_bytes <= APPENDED_BYTES_MAX {
+            batch.put(ColumnFamily::Meta, row_key(extent.rows), self.row);
+            let (rows, appended_bytes) = (extent.rows + 1, appended_bytes as u32);
+            Extent { rows, appended_bytes }.save(batch);
+            return Ok(());
+        }
+        let stored: Vec<Bytes> = (0..extent.rows)
+            .map(|number| read_row(rows, number))
+            .collect::<Result<_>>()?;
+        let all = stored.iter().map(|row| &row[..]).chain([&self.row[..]]);
+        let all: Vec<Span<'_>> = all.flat_map(Span::decode_all).collect::<Result<_>>()?;
+        let mut merged = Vec::new();
+        for span in spans::merge(all, spans::LIMITS) {
+            span.encode(&mut merged);
+        }
+        batch.put(ColumnFamily::Meta, row_key(0), merged);
+        (1..extent.rows).for_each(|number| batch.delete(ColumnFamily::Meta, row_key(number)));
+        let (rows, appended_bytes) = (1, 0);
+        Extent { rows, appended_bytes }.save(batch);
+        Ok(())
+    }
+}
+
+/// Returns a revision that no recorded deletion in `range` comes after.
+pub(super) fn newest(rows: &dyn Snapshot, range: &KeyRange) -> Result<Revision> {
+    let mut newest = Revision(0);
+    for number in 0..Extent::load(rows)?.rows {
+        for span in Span::decode_all(&read_row(rows, number)?) {
+            let span = span?;
+            if span.revision > newest && span.overlaps(range) {
+                newest = span.revision;
+            }
+        }
+    }
+    Ok(newest)
+}
+
+/// The size of the record.
+#[derive(Default)]
+struct Extent {
+    rows: u32,
+    /// Bytes that were added since the last merge.
+    appended_bytes: u32,
+}
+
+impl Extent {
+    fn load(rows: &dyn Snapshot) -> Result<Extent> {
+        let Some(row) = rows.get(ColumnFamily::Meta, KEY)? else {
+            return Ok(Extent::default());
+        };
+        match row.as_chunks() {
+            ([rows, appended_bytes], []) => Ok(Extent {
+                rows: u32::from_be_bytes(*rows),
+                appended_bytes: u32::from_be_bytes(*appended_bytes),
+            }),
+            _ => Err(corrupt()),
+        }
+    }
+
+    fn save(&self, batch: &mut Batch) {
+        let row = [self.rows.to_be_bytes(), self.appended_bytes.to_be_bytes()].concat();
+        batch.put(ColumnFamily::Meta, KEY, row);
+    }
+}
+
+fn row_key(number: u32) -> Vec<u8> {
+    [KEY, b"/", &number.to_be_bytes()].concat()
+}
+
+fn read_row(rows: &dyn Snapshot, number: u32) -> Result<Bytes> {
+    rows.get(ColumnFamily::Meta, &row_key(number))?
+        .ok_or_else(corrupt)
+}
+
+pub(super) fn corrupt() -> Error {
+    Error::Corrupt("cannot decode the record of compacted deletions".into())
+}
