@@ -197,6 +197,7 @@ impl World {
         lagging.backend = self.copy().backend;
         lagging.writer.restore(Engine::handle(&lagging.backend)).unwrap();
         self.fixture = lagging;
+        self.compact();
     }
 
     fn copy(&self) -> Fixture {
