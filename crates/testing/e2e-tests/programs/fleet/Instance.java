@@ -38,7 +38,7 @@ public final class Instance implements StreamObserver<LeaseKeepAliveResponse> {
         }
     }
 
-    private Instance(String name, String user, String[] endpoints) throws Exception {
+    static Client connect(String user, String[] endpoints) throws Exception {
         ClientBuilder builder = Client.builder()
             .vertx(VERTX)
             .endpoints(endpoints)
@@ -49,8 +49,12 @@ public final class Instance implements StreamObserver<LeaseKeepAliveResponse> {
         if (Boolean.parseBoolean(System.getenv("FLEET_TUNED"))) {
             builder.keepaliveTime(Duration.ofSeconds(10)).keepaliveTimeout(Duration.ofSeconds(5));
         }
+        return builder.build();
+    }
+
+    private Instance(String name, String user, String[] endpoints) throws Exception {
         this.name = name;
-        client = builder.build();
+        client = connect(user, endpoints);
         lease = client.getLeaseClient().grant(Long.parseLong(System.getenv("FLEET_TTL"))).get().getID();
     }
 
@@ -117,7 +121,7 @@ public final class Instance implements StreamObserver<LeaseKeepAliveResponse> {
         System.err.println(LocalTime.now() + " " + name + " " + activity + ": " + error.getMessage());
     }
 
-    private static ByteSequence bytes(String text) {
+    static ByteSequence bytes(String text) {
         return ByteSequence.from(text, StandardCharsets.UTF_8);
     }
 }

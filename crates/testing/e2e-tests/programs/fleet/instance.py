@@ -18,12 +18,27 @@ from pyetcd.watch import WatchResponse
 
 LOG = logging.getLogger(__name__)
 TTL = int(os.environ["FLEET_TTL"])
-OPTIONS = [
-    ("grpc.keepalive_time_ms", 10_000),
-    ("grpc.keepalive_timeout_ms", 5_000),
-    # Instances must not share connections.
-    ("grpc.use_local_subchannel_pool", 1),
-]
+IS_TUNED = os.environ["FLEET_TUNED"] == "true"
+PINGS = [("grpc.keepalive_time_ms", 10_000), ("grpc.keepalive_timeout_ms", 5_000)]
+
+
+def connect(endpoint: str, user: str, detects_hangs: bool) -> pyetcd.Etcd3Client:
+    url = urlsplit(endpoint)
+    return pyetcd.client(
+        host=url.hostname,
+        port=url.port,
+        ca_cert=os.environ["FLEET_CA"],
+        user=user,
+        password=f"password of {user}",
+        timeout=5 if detects_hangs else None,
+        # Instances must not share connections.
+        grpc_options=[("grpc.use_local_subchannel_pool", 1), *(PINGS if detects_hangs else [])],
+    )
+
+
+def report(name: str, observation: str) -> None:
+    # A single write, so that the lines of different threads don't mix.
+    os.write(sys.stdout.fileno(), f"{name} {observation}\n".encode())
 
 
 class Instance:
@@ -41,16 +56,8 @@ class Instance:
         self.revisions = {"/busy": revision, "/quiet": revision}
 
     def connect(self, endpoint: str) -> pyetcd.Etcd3Client:
-        url = urlsplit(endpoint)
-        return pyetcd.client(
-            host=url.hostname,
-            port=url.port,
-            ca_cert=os.environ["FLEET_CA"],
-            user=self.user,
-            password=f"password of {self.user}",
-            timeout=5,
-            grpc_options=OPTIONS,
-        )
+        # Behind a proxy, the library keeps its default settings.
+        return connect(endpoint, self.user, detects_hangs=IS_TUNED or len(self.endpoints) > 1)
 
     def run(self) -> None:
         while True:
@@ -68,7 +75,7 @@ class Instance:
         broken = threading.Event()
         for key, revision in self.revisions.items():
             client.add_watch_callback(key, functools.partial(self.receive, key, broken), start_revision=revision + 1)
-        self.report("ready")
+        report(self.name, "ready")
         while not broken.wait(TTL / 3):
             self.renew(client)
 
@@ -78,7 +85,7 @@ class Instance:
             return
         for event in response.events:
             self.revisions[key] = event.mod_revision
-            self.report(f"event {event.mod_revision}")
+            report(self.name, f"event {event.mod_revision}")
 
     def renew(self, client: pyetcd.Etcd3Client) -> None:
         if not self.is_registered:
@@ -89,7 +96,7 @@ class Instance:
             self.deadline = sent + response.TTL - 1
             self.is_registered = response.TTL > 0
         if not self.is_registered:
-            self.report("lost")
+            report(self.name, "lost")
         elif self.wants_lock:
             self.try_lock(client)
 
@@ -99,14 +106,10 @@ class Instance:
             threading.Thread(target=self.hold_lock, daemon=True).start()
 
     def hold_lock(self) -> None:
-        self.report("locked")
+        report(self.name, "locked")
         while (remaining := self.deadline - time.monotonic()) > 0:
             time.sleep(remaining)
-        self.report("unlocked")
-
-    def report(self, observation: str) -> None:
-        # A single write, so that the lines of different threads don't mix.
-        os.write(sys.stdout.fileno(), f"{self.name} {observation}\n".encode())
+        report(self.name, "unlocked")
 
 
 if __name__ == "__main__":

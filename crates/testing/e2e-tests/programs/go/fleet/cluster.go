@@ -36,6 +36,8 @@ type cluster struct {
 	// Set by the scenarios that need them.
 	flags []string
 	relay *relay
+	// Set if a gRPC proxy sends all clients to one member.
+	proxyURL string
 }
 
 func newCluster() *cluster {
@@ -165,8 +167,35 @@ func (c *cluster) leader() int {
 	}
 }
 
-func (c *cluster) follower() int {
-	return (c.leader() + 1) % len(c.members)
+// victim returns the leader or a follower. Behind a gRPC proxy, it is the member in use, which first gets that role.
+func (c *cluster) victim(leads bool) int {
+	leader := c.leader()
+	if c.proxyURL == "" && leads {
+		return leader
+	} else if c.proxyURL == "" {
+		return (leader + 1) % len(c.members)
+	}
+	ids := []uint64{c.memberID(c.endpoints[0]), c.memberID(c.endpoints[1]), c.memberID(c.endpoints[2])}
+	used := slices.Index(ids, c.memberID(c.proxyURL))
+	if leads != (used == leader) {
+		successor := used
+		if !leads {
+			successor = (used + 1) % len(c.members)
+		}
+		client := must(c.connect("root", c.endpoints[leader]))
+		defer client.Close()
+		must(client.MoveLeader(context.Background(), ids[successor]))
+		// The proxy may have left the member during the transfer.
+		return c.victim(leads)
+	}
+	return used
+}
+
+// memberID returns the ID of the member that serves an endpoint.
+func (c *cluster) memberID(endpoint string) uint64 {
+	client := must(c.connect("root", endpoint))
+	defer client.Close()
+	return must(client.Get(context.Background(), "health")).Header.MemberId
 }
 
 func (c *cluster) openFiles(member int) int {

@@ -13,6 +13,7 @@ import (
 
 // scripts/bench-fleet installs the libraries, and sets CLASSPATH, NODE_PATH and PATH for these commands.
 var driverCommands = map[string][]string{
+	"go":     {must(os.Executable()), "-go-driver=instances"},
 	"jetcd":  {"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "Instance"},
 	"node":   {"node", "../fleet/instance.cjs"},
 	"pyetcd": {"python3", "../fleet/instance.py"},
@@ -27,42 +28,56 @@ var driverCommands = map[string][]string{
 // registration, "locked" or "unlocked".
 type driver struct {
 	*observations
-	library    string
-	command    *exec.Cmd
-	isStopping atomic.Bool
+	*process
+	library string
 }
 
 func startDriver(c *cluster, library string, endpoints []string) *driver {
-	words := driverCommands[library]
-	d := &driver{observations: newObservations(), library: library, command: c.command(library, words[0], words[1:]...)}
-	d.command.Env = append(os.Environ(), "FLEET_CA="+c.dir+"/cert.pem", fmt.Sprint("FLEET_TTL=", *ttl), fmt.Sprint("FLEET_TUNED=", *tuned))
-	input, output := must(d.command.StdinPipe()), must(d.command.StdoutPipe())
-	check(d.command.Start())
-	go d.read(output)
+	d := &driver{observations: newObservations(), library: library}
+	d.process = startProcess(c, library, driverCommands[library], d.record)
 	for number := range *size {
 		name, lock := fmt.Sprintf("/services/%s/%d", library, number), noLock
 		if number%serviceSize < 2 {
 			lock = fmt.Sprintf("/locks/%s/%d", library, number/serviceSize)
 		}
 		d.add(name, lock)
-		// Every member is first in some lists, so every failure hits connected clients.
-		first := number % len(endpoints)
-		rotated := strings.Join(slices.Concat(endpoints[first:], endpoints[:first]), ",")
-		must(fmt.Fprintln(input, name, fmt.Sprint("user", number%*users), rotated, lock))
+		must(fmt.Fprintln(d.input, name, fmt.Sprint("user", number%*users), rotated(endpoints, number), lock))
 	}
 	return d
 }
 
-func (d *driver) read(output io.Reader) {
-	for lines := bufio.NewScanner(output); lines.Scan() && !d.isStopping.Load(); {
-		check(d.record(lines.Text()))
-	}
-	if !d.isStopping.Load() {
-		check(fmt.Errorf("the %s driver has exited", d.library))
-	}
+// rotated returns the endpoints of one client. Every member is first in some lists, so every failure hits connected clients.
+func rotated(endpoints []string, client int) string {
+	first := client % len(endpoints)
+	return strings.Join(slices.Concat(endpoints[first:], endpoints[:first]), ",")
 }
 
-func (d *driver) stop() {
-	d.isStopping.Store(true)
-	kill(d.command)
+// process runs the clients of one library.
+type process struct {
+	command    *exec.Cmd
+	input      io.Writer
+	isStopping atomic.Bool
+}
+
+// startProcess passes each line of the output to record.
+func startProcess(c *cluster, library string, words []string, record func(line string) error) *process {
+	p := &process{command: c.command(library, words[0], words[1:]...)}
+	p.command.Env = append(os.Environ(), "FLEET_CA="+c.dir+"/cert.pem", fmt.Sprint("FLEET_TTL=", *ttl), fmt.Sprint("FLEET_TUNED=", *tuned))
+	p.input = must(p.command.StdinPipe())
+	lines := bufio.NewScanner(must(p.command.StdoutPipe()))
+	check(p.command.Start())
+	go func() {
+		for lines.Scan() && !p.isStopping.Load() {
+			check(record(lines.Text()))
+		}
+		if !p.isStopping.Load() {
+			check(fmt.Errorf("the %s driver has exited", library))
+		}
+	}()
+	return p
+}
+
+func (p *process) stop() {
+	p.isStopping.Store(true)
+	kill(p.command)
 }

@@ -15,9 +15,9 @@ import (
 const catchUpTime = 35 * time.Second
 
 var (
-	libraryList  = flag.String("libraries", "", "run these instead of the Go client: any of jetcd,node,pyetcd")
-	scenarioList = flag.String("scenarios", "kill-leader,kill-follower,restart,freeze,partition,outage", "with -libraries: the failures")
-	routeList    = flag.String("routes", "direct,haproxy", "with -libraries: how the clients reach the members")
+	libraryList  = flag.String("libraries", "", "run the scenarios with these instead of the phases: any of go,jetcd,node,pyetcd")
+	scenarioList = flag.String("scenarios", "kill-leader,kill-follower,restart,freeze,freeze-leader,partition,outage", "with -libraries: the failures")
+	routeList    = flag.String("routes", "direct,haproxy,grpc-proxy", "with -libraries: how the clients reach the members")
 	tuned        = flag.Bool("tuned", false, "with -libraries: use the client settings from docs/connect.md")
 )
 
@@ -26,16 +26,19 @@ func runLibraries() bool {
 	if *users < 1 {
 		check(errors.New("-libraries needs at least one user"))
 	}
+	if *quietWatchers > 0 {
+		return runQuietWatchers(choose("library", *libraryList, watcherCommands))
+	}
 	libraries := choose("library", *libraryList, driverCommands)
 	passed := true
-	for _, route := range choose("route", *routeList, set{"direct": true, "haproxy": true}) {
+	for _, route := range choose("route", *routeList, routes) {
 		for _, name := range choose("scenario", *scenarioList, scenarios) {
 			// A new cluster and fleet each time, because a failure leaves the clients unevenly spread.
 			c := newCluster()
 			fmt.Fprintf(os.Stderr, "%s, %s: after a loss, the logs stay in %s\n", name, route, c.dir)
 			if runScenario(c, name, route, libraries) {
 				check(os.RemoveAll(c.dir))
-			} else if scenarios[name].mustBeLossless {
+			} else if scenarios[name].mustBeLossless || scenarios[name].proxyMustHide && route != "direct" {
 				passed = false
 			}
 		}
@@ -51,12 +54,8 @@ func runScenario(c *cluster, name, route string, libraries []string) bool {
 	c.startAll()
 	defer c.close()
 	c.enableAuth()
-	endpoints := c.endpoints
-	if route == "haproxy" {
-		proxy, url := startHAProxy(c)
-		defer kill(proxy)
-		endpoints = []string{url}
-	}
+	endpoints, stopProxy := openRoute(c, route)
+	defer stopProxy()
 	var drivers []*driver
 	for _, library := range libraries {
 		d := startDriver(c, library, endpoints)
@@ -67,6 +66,9 @@ func runScenario(c *cluster, name, route string, libraries []string) bool {
 		check(errors.New("the fleet has not started"))
 	}
 
+	if route == "grpc-proxy" {
+		c.proxyURL = endpoints[0]
+	}
 	stopWriting := keepWriting(c)
 	sleep(3)
 	scenarios[name].inject(c)
@@ -121,7 +123,7 @@ func finalState(c *cluster) (keys set, writes int) {
 	return keys, writes
 }
 
-func awaitAll(drivers []*driver, timeout time.Duration, condition func(*driver) bool) bool {
+func awaitAll[T any](drivers []T, timeout time.Duration, condition func(T) bool) bool {
 	deadline := time.Now().Add(timeout)
 	for _, d := range drivers {
 		for !condition(d) {

@@ -1,6 +1,6 @@
 // Runs a fleet of services against three members, through kills and restarts. Each instance has its own client, login,
 // lease and watches. Prints one JSON line for each phase, and fails if an instance loses anything.
-// With -libraries, the instances use the clients of other languages instead: see libraries.go.
+// With -libraries, the instances use the clients of several languages instead: see libraries.go.
 package main
 
 import (
@@ -45,7 +45,7 @@ var phases = map[string]func(*fleet){
 	"setting":       (*fleet).publishLargeSettings,
 	"lock":          (*fleet).passLock,
 	"kill-leader":   func(f *fleet) { f.interrupt(f.leader(), syscall.SIGKILL, *ttl) },
-	"kill-follower": func(f *fleet) { f.interrupt(f.follower(), syscall.SIGKILL, *ttl) },
+	"kill-follower": func(f *fleet) { f.interrupt(f.victim(false), syscall.SIGKILL, *ttl) },
 	"restart": func(f *fleet) {
 		f.switchServer()
 		for member := range f.members {
@@ -59,7 +59,9 @@ func main() {
 	// The members end with the thread that has started them.
 	runtime.LockOSThread()
 	flag.Parse()
-	if *libraryList == "" {
+	if *goDriver != "" {
+		runGoDriver()
+	} else if *libraryList == "" {
 		runPhases()
 	} else if !runLibraries() {
 		os.Exit(1)
