@@ -8,6 +8,7 @@ use crate::services::{Recording, SNAPSHOTS_MAX, member_status, observations_for_
 use crate::shared::Shared;
 use crate::shared::accounting::Accounting;
 use crate::shared::health::ProblemCollector;
+use crate::shared::leader_loss;
 use crate::shared::metrics::{Counters, Metrics};
 use crate::shared::opening::Opening;
 use crate::shared::quorum_loss::{self, QuorumLoss};
@@ -116,7 +117,7 @@ pub async fn serve_with(
         .node
         .count_clients_with(move || weak.upgrade().map_or(0, |shared| shared.memory.connections()));
     let mut tasks = JoinSet::new();
-    tasks.spawn(monitor_leader(Arc::clone(&shared), leaderless_sender));
+    tasks.spawn(leader_loss::monitor(Arc::clone(&shared), leaderless_sender));
     let recording = Recording::new(&shared);
     tasks.spawn(recording.clone().run());
     if let Some(timeout) = shared.options.leader_loss_timeout {
@@ -144,33 +145,4 @@ pub async fn serve_with(
     })
     .await;
     Ok(())
-}
-
-/// Reports the loss of the leader once it has lasted so long that streams which require one should move to another
-/// member.
-async fn monitor_leader(shared: Arc<Shared>, leaderless: watch::Sender<bool>) {
-    /// Consecutive checks without a leader, one election timeout apart, after which streams are terminated.
-    const CHECKS_MAX: u32 = 3;
-    let mut leaderless_checks = 0;
-    let mut interval = tokio::time::interval(shared.node.election_timeout().max(Duration::from_millis(1)));
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut leader = shared.node.leader_watch();
-    loop {
-        if leaderless_checks == 0 && leader.borrow_and_update().is_some() {
-            // `shared` keeps the sender.
-            let _ = leader.wait_for(Option::is_none).await;
-            // etcd checks all the time, so its first check comes after half an interval on average.
-            interval.reset_after(interval.period() / 2);
-        }
-        interval.tick().await;
-        leaderless_checks = if shared.node.leader().is_none() {
-            (leaderless_checks + 1).min(CHECKS_MAX)
-        } else {
-            0
-        };
-        leaderless.send_if_modified(|leaderless| {
-            std::mem::replace(leaderless, leaderless_checks == CHECKS_MAX)
-                != (leaderless_checks == CHECKS_MAX)
-        });
-    }
 }

@@ -68,7 +68,7 @@ pub(super) fn admit(
     if rpc_thread.shared.quorum_loss.refuses(method) && !headers.is_status_login {
         return Err(refusal());
     }
-    if headers.needs_leader && node.leader().is_none() {
+    if headers.needs_leader && rpc_thread.shared.lacks_leader_for(method) {
         return Err(rejected(Rejection::NoLeader));
     }
     let delay = match &call.account {

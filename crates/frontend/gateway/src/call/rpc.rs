@@ -145,6 +145,7 @@ async fn call_method(
             &mut call,
             &mut charge,
             delay,
+            needs_leader,
             request,
             &mut permission,
         ),
@@ -238,6 +239,7 @@ async fn handle(
     call: &mut RpcMetricsGuard,
     charge: &mut CallCharge,
     delay: Duration,
+    needs_leader: bool,
     request: Request<RequestBody>,
     permission: &mut Option<Box<PermissionCheck>>,
 ) -> Result<Response<GrpcBody>, Status> {
@@ -270,10 +272,16 @@ async fn handle(
                 message,
             )));
         }
-        if is_checked(shared, method) {
-            Box::pin(authorize(shared, method, &parts)).await?;
-        }
         body.set_received(framed);
+    }
+    if needs_leader && shared.node.leader().is_none() {
+        // A client with a deadline learns in time that nothing was done, and can try another member.
+        let limit =
+            timeout(&parts.headers).and_then(|timeout| Instant::from(call.started).checked_add(timeout / 2));
+        Box::pin(shared.wait_for_leader(method, limit)).await?;
+    }
+    if method.kind() != Kind::BidiStream && is_checked(shared, method) {
+        Box::pin(authorize(shared, method, &parts)).await?;
     }
     call.begin();
     let mut response = connection.services.call(method, Request::from_parts(parts, body));

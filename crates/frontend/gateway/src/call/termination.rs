@@ -32,11 +32,11 @@ pub(crate) fn stream_termination(
 ) -> Termination {
     let shared = &connection.rpc_thread.shared;
     let mut phase = shared.phase.clone();
-    let mut leaderless = shared.leaderless.clone();
     let is_moved = method.kind().is_long_lived() && quorum_loss::needs_quorum(method);
     let (mobility, mut causes) = (Arc::clone(&connection.mobility), shared.quorum_loss.subscribe());
     let shared = Arc::clone(shared);
     Box::pin(async move {
+        let shared = &*shared;
         let last_phase = if method.kind().is_long_lived() {
             Phase::Draining
         } else {
@@ -52,12 +52,6 @@ pub(crate) fn stream_termination(
                 Box::pin(tokio::time::sleep(wait.min(shared.options.drain_timeout / 4 * 3))).await;
             }
             crate::status::rejected(Rejection::Stopped)
-        };
-        let lost = async move {
-            match needs_leader && leaderless.wait_for(|leaderless| *leaderless).await.is_ok() {
-                true => crate::status::rejected(Rejection::NoLeader),
-                false => std::future::pending().await,
-            }
         };
         // Without this, a client that does not ask for a leader would get no events, and its leases would expire.
         let moved = async move {
@@ -89,7 +83,7 @@ pub(crate) fn stream_termination(
         };
         tokio::select! {
             status = drained => status,
-            status = lost => status,
+            () = shared.leader_lost(), if needs_leader => crate::status::rejected(Rejection::NoLeader),
             status = moved => status,
             status = late => status,
         }

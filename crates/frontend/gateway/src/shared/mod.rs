@@ -5,6 +5,7 @@ pub(crate) mod attribution;
 pub(crate) mod caller;
 pub(crate) mod client_names;
 pub(crate) mod health;
+pub(crate) mod leader_loss;
 pub(crate) mod library;
 pub(crate) mod metrics;
 pub(crate) mod opening;
@@ -43,7 +44,7 @@ pub(crate) struct Shared {
     pub metrics: Metrics,
     pub registry: prometheus::Registry,
     pub phase: watch::Receiver<Phase>,
-    /// True while no leader has been known for three election timeouts.
+    /// True while no leader has been known for longer than an election takes.
     pub leaderless: watch::Receiver<bool>,
     pub quorum_loss: QuorumLoss,
     pub health: health::Health,

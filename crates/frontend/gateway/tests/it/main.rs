@@ -9,6 +9,7 @@ mod console;
 mod direct;
 mod discovery;
 mod drain;
+mod election;
 mod errors;
 mod fairness;
 mod http;
