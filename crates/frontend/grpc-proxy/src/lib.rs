@@ -1,13 +1,15 @@
 //! The proxy of `quorate grpc-proxy`: serves many clients with few requests and watches at the cluster.
 //!
 //! Two state machines without I/O contain the decisions: [`WatchHub`] joins the watches of clients, and [`RangeCache`] keeps
-//! the responses to serializable reads. The other modules connect them with the network. Calls that need neither are
-//! forwarded as they are.
+//! the responses to serializable reads. The other modules connect them with the network. Keep-alives follow the
+//! proxy from member to member, and other calls are forwarded as they are.
 //!
 //! [`Proxy`] is the shared state. [`serve_all`] runs it behind the transport of members, so that clients meet the same limits
 //! in both. Everything that a client makes the proxy hold is charged to its connection ([`admission::memory`]).
 
 mod call;
+mod keep_alives;
+mod liveness;
 mod namespace;
 mod pages;
 mod proxy;

@@ -3,6 +3,7 @@
 use crate::call::forward;
 use crate::call::metrics::counted;
 use crate::call::unary::{self, Call, serve_decoded};
+use crate::keep_alives;
 use crate::proxy::Proxy;
 use crate::services::{kv, leases, members};
 use crate::upstream::Lane;
@@ -40,6 +41,7 @@ async fn route(proxy: Arc<Proxy>, method: Rpc, request: Request<Body>) -> Respon
         Rpc::DeleteRange => serve_decoded(proxy, method, request, kv::delete_range).await,
         Rpc::Txn => serve_decoded(proxy, method, request, kv::txn).await,
         Rpc::Watch => Arc::clone(&proxy.watches).serve(request),
+        Rpc::LeaseKeepAlive => respond(keep_alives::serve(proxy, request).await),
         Rpc::MemberList => serve_decoded(proxy, method, request, members::list).await,
         _ if proxy.namespace.is_empty() => forward(proxy, method, request).await,
         Rpc::LeaseTimeToLive => serve_decoded(proxy, method, request, leases::time_to_live).await,

@@ -1,22 +1,29 @@
 //! Connections to the members of the cluster.
 
+use crate::liveness::Liveness;
+use api::status::rejected;
 pub use client::Retry;
 use client::{ChannelPool, Client, Failover, Link, Options, PooledChannel};
 use http::{Request, Response};
+use model::Rejection;
 use model::pb::etcdserverpb::ResponseHeader;
 use rand::seq::SliceRandom;
 use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
 use tonic::body::Body;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tower::ServiceExt;
 
+/// Interval at which the member of a call that waits is probed, if there are others.
+pub const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+
 /// The cluster. All requests go to one member until that fails, so that a client reads its own writes from it.
 pub struct Upstream {
     options: Options,
-    failover: Failover<Pools>,
+    failover: Failover<Member>,
     /// See [`Upstream::newest_revision`].
     newest: AtomicI64,
 }
@@ -54,27 +61,30 @@ impl Lane {
     }
 }
 
-/// Connections to a member for calls that stay open, indexed by [`Lane`].
-pub struct Pools([ChannelPool; 3]);
+/// The proxy's own state for one member.
+pub struct Member {
+    /// Connections for calls that stay open, indexed by [`Lane`].
+    pools: [ChannelPool; 3],
+    liveness: Liveness,
+}
 
-impl Pools {
-    fn new(address: &str, options: &Options) -> Result<Pools, client::Error> {
+impl Member {
+    fn new(address: &str, options: &Options) -> Result<Member, client::Error> {
         let pool = |lane: Lane| ChannelPool::new(address, options, lane.calls_max(), lane.window());
-        Ok(Pools([
-            pool(Lane::Waiting)?,
-            pool(Lane::Relayed)?,
-            pool(Lane::Bulk)?,
-        ]))
+        Ok(Member {
+            pools: [pool(Lane::Waiting)?, pool(Lane::Relayed)?, pool(Lane::Bulk)?],
+            liveness: Liveness::default(),
+        })
     }
 
     /// Returns a channel with room for a call.
     pub async fn acquire(&self, lane: Lane) -> Result<PooledChannel, Status> {
-        self.0[lane as usize].acquire().await
+        self.pools[lane as usize].acquire().await
     }
 }
 
 /// The connections to a member.
-pub type Connection = Arc<Link<Pools>>;
+pub type Connection = Arc<Link<Member>>;
 
 impl Upstream {
     /// Prepares the connections. They are opened by the first request.
@@ -83,7 +93,7 @@ impl Upstream {
         // Proxies with the same flags distribute themselves over the members.
         addresses.shuffle(&mut rand::rng());
         Ok(Upstream {
-            failover: Failover::new(&addresses, &options, |address| Pools::new(address, &options))?,
+            failover: Failover::new(&addresses, &options, |address| Member::new(address, &options))?,
             newest: AtomicI64::new(0),
             options,
         })
@@ -91,8 +101,8 @@ impl Upstream {
 
     /// Replaces the endpoints. Connections to those that remain are kept. Returns whether anything changed.
     pub fn set_endpoints(&self, addresses: &[String]) -> Result<bool, client::Error> {
-        let pools = |address: &str| Pools::new(address, &self.options);
-        self.failover.set_addresses(addresses, &self.options, pools)
+        let member = |address: &str| Member::new(address, &self.options);
+        self.failover.set_addresses(addresses, &self.options, member)
     }
 
     /// Returns a client with connections of its own, for requests of the proxy itself.
@@ -129,7 +139,7 @@ impl Upstream {
     }
 
     /// Returns the members, and the choice among them.
-    pub fn failover(&self) -> &Failover<Pools> {
+    pub fn failover(&self) -> &Failover<Member> {
         &self.failover
     }
 
@@ -147,7 +157,31 @@ impl Upstream {
     where
         F: Future<Output = Result<T, Status>>,
     {
-        self.failover.call(retry, call).await.map_err(connection_failure)
+        let call = &call;
+        let attempt = |connection: Connection| async move {
+            tokio::select! {
+                biased;
+                result = call(Arc::clone(&connection)) => result,
+                // The failover itself moves the other calls.
+                status = self.hang(&connection), if retry == Retry::Unsent => Err(status),
+            }
+        };
+        self.failover
+            .call(retry, attempt)
+            .await
+            .map_err(connection_failure)
+    }
+
+    /// Waits until a member does not respond at all, while another one does. Returns the error for a call that it has
+    /// received. As after a broken connection, the member may still execute that call.
+    pub async fn hang(&self, connection: &Connection) -> Status {
+        loop {
+            self.failover.replaced(connection, PROBE_INTERVAL).await;
+            // Boxed, because most calls never get here.
+            if !Box::pin(connection.data().liveness.responds(connection.channel())).await {
+                return rejected(Rejection::TimeoutConnectionLost);
+            }
+        }
     }
 }
 

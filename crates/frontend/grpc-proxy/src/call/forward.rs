@@ -2,10 +2,11 @@
 
 use super::unary;
 use crate::proxy::Proxy;
-use crate::upstream::{self, Connection, Lane, Retry, connection_failure};
+use crate::upstream::{self, Connection, Lane, Retry, Upstream, connection_failure};
 use admission::memory::{Charge, ConnectionMemory};
 use bytes::Bytes;
 use client::PooledChannel;
+use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderMap, Request, Response};
 use http_body::Frame;
@@ -50,17 +51,63 @@ async fn relay(
             let pooled = connection.data().acquire(lane).await?;
             let response = upstream::send(pooled.channel(), request).await?;
             Ok(response.map(|body| {
-                Body::new(RelayedBody {
+                let body = MemberBody {
                     body,
-                    lane,
-                    memory,
-                    unread: None,
+                    upstream: Arc::clone(&proxy.upstream),
+                    connection,
+                    hang: None,
                     _pooled: pooled,
-                })
+                };
+                relayed(Body::new(body), lane, memory)
             }))
         }
     };
     Box::pin(proxy.upstream.call_with(Retry::Unsent, attempt)).await
+}
+
+/// Responses of a member. They end with an error if it hangs.
+struct MemberBody {
+    body: Body,
+    upstream: Arc<Upstream>,
+    connection: Connection,
+    /// Runs while the member sends nothing.
+    hang: Option<BoxFuture<'static, Status>>,
+    _pooled: PooledChannel,
+}
+
+impl http_body::Body for MemberBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let this = self.get_mut();
+        let mut frame = Pin::new(&mut this.body).poll_frame(cx);
+        if frame.is_pending() {
+            let hang = this.hang.get_or_insert_with(|| {
+                let (upstream, connection) = (Arc::clone(&this.upstream), Arc::clone(&this.connection));
+                Box::pin(async move { upstream.hang(&connection).await })
+            });
+            frame = hang.as_mut().poll(cx).map(|status| Some(Err(status)));
+        }
+        if frame.is_ready() {
+            this.hang = None;
+        }
+        frame
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+}
+
+/// Returns the body for a client. An error of `body` becomes its trailers.
+pub fn relayed(body: Body, lane: Lane, memory: Option<Arc<ConnectionMemory>>) -> Body {
+    Body::new(RelayedBody {
+        body,
+        lane,
+        memory,
+        unread: None,
+    })
 }
 
 /// Responses of a member on their way to a client.
@@ -70,7 +117,6 @@ struct RelayedBody {
     memory: Option<Arc<ConnectionMemory>>,
     /// Charge for the window that the member can fill while the client has not accepted the last data.
     unread: Option<Charge>,
-    _pooled: PooledChannel,
 }
 
 impl http_body::Body for RelayedBody {

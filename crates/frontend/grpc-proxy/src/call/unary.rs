@@ -8,7 +8,7 @@ use super::messages::{self, PREFIX_LEN};
 use crate::proxy::Proxy;
 use crate::upstream::{self, Connection, Lane, Retry};
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
-use api::methods::{Effect, Rpc};
+use api::methods::{Effect, Rpc, RpcService};
 use api::status::rejected;
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, TE};
@@ -157,10 +157,14 @@ impl Call {
         self.proxy.upstream.call_with(retry, attempt).await
     }
 
-    /// Passes on a message with its prefix, and returns the response. Repeats it if no member has received it.
+    /// Passes on a message with its prefix, and returns the response. Repeats it where that is safe.
     pub async fn forward(self: Arc<Self>, request: Bytes) -> Result<Bytes, Status> {
-        let attempt = |connection| self.attempt(connection, self.method, &request, Retry::Unsent, usize::MAX);
-        self.proxy.upstream.call_with(Retry::Unsent, attempt).await
+        // For a health check, a failure is the answer.
+        let is_read =
+            self.method.rules().effect == Effect::None && self.method.service() != RpcService::Health;
+        let retry = if is_read { Retry::Idempotent } else { Retry::Unsent };
+        let attempt = |connection| self.attempt(connection, self.method, &request, retry, usize::MAX);
+        self.proxy.upstream.call_with(retry, attempt).await
     }
 
     async fn attempt(

@@ -9,7 +9,7 @@ mod queue;
 pub mod stream;
 
 use crate::namespace::Namespace;
-use crate::upstream::{Connection, Lane, Upstream, connection_failure};
+use crate::upstream::{Connection, Lane, PROBE_INTERVAL, Upstream, connection_failure};
 use crate::watch_hub::{Action, Caller, Limits, NO_WATCH, WatchHub};
 use admission::memory::ConnectionMemory;
 use api::etcdserverpb::kv_client::KvClient;
@@ -38,8 +38,6 @@ use tonic_prost::{ProstDecoder, ProstEncoder};
 
 /// Pause before a lost watch is opened again.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Interval at which the member of an idle watch is probed, if there are others.
-const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// Time after which a request for progress is repeated. Members ignore it until the watch has caught up.
 const PROGRESS_RETRY: Duration = Duration::from_secs(1);
 /// Time that each upstream watch adds to the interval of the regular requests for progress, if there are many. It limits

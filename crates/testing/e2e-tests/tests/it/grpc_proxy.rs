@@ -109,6 +109,56 @@ async fn watchers_share_a_watch_and_survive_member_failures() {
     watchers.finish_and_check(last).await;
 }
 
+/// Fault: calls stay at a member that hangs, so leases expire, and a lock goes to a client that never learns of it.
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_leave_a_member_that_hangs() {
+    let mut cluster = Cluster::start(3).await;
+    let endpoints = cluster.endpoints();
+    // All calls begin at the first member, because the proxy's other one is down.
+    cluster.members[1].kill();
+    cluster.wait_serving(0).await;
+    let proxy = Proxy::start(&endpoints[..2], &[]).await;
+    // Without a time limit, which would end the wait for the lock.
+    let mut client = Client::connect([proxy.url()], None).await.unwrap();
+    let grant = async || Ok(client.clone().lease_grant(600, None).await?.id());
+    let (holder, waiter) = (eventually(TIMEOUT, grant).await, eventually(TIMEOUT, grant).await);
+    let lock = |lease| {
+        let (mut client, options) = (client.clone(), LockOptions::new().with_lease(lease));
+        async move { client.lock("lock", Some(options)).await }
+    };
+    eventually(TIMEOUT, || async { Ok(lock(holder).await?) }).await;
+    let waiting = tokio::spawn(lock(waiter));
+    eventually(TIMEOUT, async || {
+        let queue = GetOptions::new().with_prefix();
+        ensure!(client.clone().get("lock/", Some(queue)).await?.count() == 2);
+        Ok(())
+    })
+    .await;
+    let (mut keeper, mut renewals) = client.lease_keep_alive(holder).await.unwrap();
+    let mut leaders = client.observe("election").await.unwrap();
+    let mut events = client.watch("key", None).await.unwrap();
+    assert!(events.message().await.unwrap().unwrap().created());
+    cluster.members[1].start();
+    cluster.wait_serving(1).await;
+
+    cluster.members[0].pause();
+    let moved = async {
+        keeper.keep_alive().await.unwrap();
+        assert_eq!(renewals.message().await.unwrap().unwrap().ttl(), 600);
+        eventually(TIMEOUT, async || {
+            Ok(client.clone().put("key", "value", None).await?)
+        })
+        .await;
+        assert!(!events.message().await.unwrap().unwrap().events().is_empty());
+        // These cannot be repeated, so their clients must decide.
+        assert!(waiting.await.unwrap().is_err());
+        assert!(leaders.message().await.is_err());
+    };
+    tokio::time::timeout(2 * TIMEOUT, moved)
+        .await
+        .expect("no call waits for the member");
+}
+
 /// Fault: clients see or change keys outside their namespace, or the proxy mixes up keys, leases and locks.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_namespace_hides_its_prefix() {
