@@ -22,11 +22,11 @@ const VALIDITY: Duration = Duration::from_millis(500);
 
 /// The result of the last check of one member, and its time.
 #[derive(Default)]
-pub struct Liveness(Mutex<Option<(bool, Instant)>>);
+pub(crate) struct Liveness(Mutex<Option<(bool, Instant)>>);
 
 impl Liveness {
     /// Returns whether the member responds to a health check, even if with an error.
-    pub async fn responds(&self, channel: Channel) -> bool {
+    pub(crate) async fn responds(&self, channel: Channel) -> bool {
         let mut last = self.0.lock().await;
         if let Some((responds, _)) = last.filter(|(_, time)| time.elapsed() < VALIDITY) {
             return responds;

@@ -18,7 +18,7 @@ use tonic::{Code, Status};
 use tower::ServiceExt;
 
 /// Interval at which the member of a call that waits is probed, if there are others.
-pub const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The cluster. All requests go to one member until that fails, so that a client reads its own writes from it.
 pub struct Upstream {
@@ -174,7 +174,7 @@ impl Upstream {
 
     /// Waits until a member does not respond at all, while another one does. Returns the error for a call that it has
     /// received. As after a broken connection, the member may still execute that call.
-    pub async fn hang(&self, connection: &Connection) -> Status {
+    pub(crate) async fn hang(&self, connection: &Connection) -> Status {
         loop {
             self.failover.replaced(connection, PROBE_INTERVAL).await;
             // Boxed, because most calls never get here.

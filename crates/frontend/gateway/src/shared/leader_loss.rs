@@ -34,13 +34,13 @@ pub(crate) async fn monitor(shared: Arc<Shared>, has_lasted: watch::Sender<bool>
 
 impl Shared {
     /// Returns whether a call that requires a leader fails without waiting for one.
-    pub fn lacks_leader_for(&self, method: Rpc) -> bool {
+    pub(crate) fn lacks_leader_for(&self, method: Rpc) -> bool {
         // Clients use health checks to choose a member, and would take a delay for a hang.
         self.node.leader().is_none() && (*self.leaderless.borrow() || method.service() == RpcService::Health)
     }
 
     /// Waits until calls that require a leader must fail.
-    pub async fn leader_lost(&self) {
+    pub(crate) async fn leader_lost(&self) {
         // The monitor may not have seen a new leader yet.
         let is_lost = |has_lasted: &bool| *has_lasted && self.node.leader().is_none();
         if self.leaderless.clone().wait_for(is_lost).await.is_err() {
@@ -49,7 +49,7 @@ impl Shared {
     }
 
     /// Holds a call that requires a leader back during an election, but not beyond `limit`.
-    pub async fn wait_for_leader(&self, method: Rpc, limit: Option<Instant>) -> Result<(), Status> {
+    pub(crate) async fn wait_for_leader(&self, method: Rpc, limit: Option<Instant>) -> Result<(), Status> {
         let (mut leader, mut phase) = (self.node.leader_watch(), self.phase.clone());
         let expired = async {
             match limit {

@@ -27,7 +27,7 @@ impl LogArchive for Brake {
     }
 }
 
-pub fn encode(fields: &[(u32, u64)]) -> Vec<u8> {
+pub(crate) fn encode(fields: &[(u32, u64)]) -> Vec<u8> {
     let mut out = Vec::new();
     fields
         .iter()
@@ -54,7 +54,7 @@ async fn lead(engine: raft_engine::Handle) {
 }
 
 /// Opens a watch that requires a leader, as Kubernetes does.
-pub async fn watch(server: &Server) -> tonic::Result<Streaming<pb::WatchResponse>> {
+pub(crate) async fn watch(server: &Server) -> tonic::Result<Streaming<pb::WatchResponse>> {
     let mut request = tonic::Request::new(futures::stream::pending::<pb::WatchRequest>());
     request
         .metadata_mut()

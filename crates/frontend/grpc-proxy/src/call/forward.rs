@@ -101,7 +101,7 @@ impl http_body::Body for MemberBody {
 }
 
 /// Returns the body for a client. An error of `body` becomes its trailers.
-pub fn relayed(body: Body, lane: Lane, memory: Option<Arc<ConnectionMemory>>) -> Body {
+pub(crate) fn relayed(body: Body, lane: Lane, memory: Option<Arc<ConnectionMemory>>) -> Body {
     Body::new(RelayedBody {
         body,
         lane,

@@ -48,7 +48,7 @@ struct MemberStream {
 }
 
 /// Handles the stream of a client.
-pub async fn serve(proxy: Arc<Proxy>, request: Request<Body>) -> Result<Response<Body>, Status> {
+pub(crate) async fn serve(proxy: Arc<Proxy>, request: Request<Body>) -> Result<Response<Body>, Status> {
     let (mut head, body) = request.into_parts();
     head.headers.remove(CONTENT_LENGTH);
     head.headers.remove("grpc-accept-encoding");

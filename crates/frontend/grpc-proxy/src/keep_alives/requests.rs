@@ -18,7 +18,7 @@ use tonic::codec::Codec;
 use tonic::{Status, Streaming};
 
 /// Passes the renewals of a client to one member at a time, and remembers them until they are answered.
-pub struct Requests(Arc<Shared>);
+pub(crate) struct Requests(Arc<Shared>);
 
 struct Shared {
     state: Mutex<State>,
@@ -38,7 +38,7 @@ struct State {
 }
 
 impl Requests {
-    pub fn new(body: Body) -> Requests {
+    pub(crate) fn new(body: Body) -> Requests {
         let decoder = SmallBuffers::<LeaseKeepAliveResponse, LeaseKeepAliveRequest>::default().decoder();
         let state = State {
             // The transport limits the size.
@@ -55,7 +55,7 @@ impl Requests {
     }
 
     /// Returns the body of a new stream to a member, and ends the last one. It begins with the unanswered renewals.
-    pub fn restart(&self) -> Body {
+    pub(crate) fn restart(&self) -> Body {
         let mut state = self.0.state.lock();
         state.end_body();
         let repeated = state.unanswered.all().unwrap_or_else(|| {
@@ -75,19 +75,19 @@ impl Requests {
         ))
     }
 
-    pub fn answered(&self, lease: i64) {
+    pub(crate) fn answered(&self, lease: i64) {
         self.0.state.lock().unanswered.answered(lease);
     }
 
     /// Waits until the member owes a response, or the end of the stream.
-    pub async fn outstanding(&self) {
+    pub(crate) async fn outstanding(&self) {
         while self.0.state.lock().is_idle() {
             self.0.sent.notified().await;
         }
     }
 
     /// Returns the status for the client after the member has ended its stream without an error.
-    pub fn end(&self) -> Status {
+    pub(crate) fn end(&self) -> Status {
         let failure = self.0.state.lock().failure.take();
         failure.unwrap_or_else(|| Status::ok(""))
     }

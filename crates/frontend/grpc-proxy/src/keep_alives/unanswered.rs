@@ -7,32 +7,32 @@ const REMEMBERED_MAX: usize = 1024;
 
 /// Lease IDs, once for each request. Members may answer them in another order.
 #[derive(Default)]
-pub struct Unanswered {
+pub(crate) struct Unanswered {
     remembered: VecDeque<i64>,
     forgotten: usize,
 }
 
 impl Unanswered {
-    pub fn sent(&mut self, lease: i64) {
+    pub(crate) fn sent(&mut self, lease: i64) {
         match self.remembered.len() < REMEMBERED_MAX {
             true => self.remembered.push_back(lease),
             false => self.forgotten += 1,
         }
     }
 
-    pub fn answered(&mut self, lease: i64) {
+    pub(crate) fn answered(&mut self, lease: i64) {
         match self.remembered.iter().position(|id| *id == lease) {
             Some(position) => drop(self.remembered.remove(position)),
             None => self.forgotten = self.forgotten.saturating_sub(1),
         }
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.remembered.is_empty() && self.forgotten == 0
     }
 
     /// Returns the renewals that another member must get; `None` if some of them are no longer known.
-    pub fn all(&self) -> Option<Vec<i64>> {
+    pub(crate) fn all(&self) -> Option<Vec<i64>> {
         (self.forgotten == 0).then(|| self.remembered.iter().copied().collect())
     }
 }
