@@ -17,7 +17,7 @@ const catchUpTime = 35 * time.Second
 var (
 	libraryList  = flag.String("libraries", "", "run the scenarios with these instead of the phases: any of go,jetcd,node,pyetcd")
 	scenarioList = flag.String("scenarios", "kill-leader,kill-follower,restart,freeze,freeze-leader,partition,outage", "with -libraries: the failures")
-	routeList    = flag.String("routes", "direct,haproxy,grpc-proxy", "with -libraries: how the clients reach the members")
+	routeList    = flag.String("routes", "direct,haproxy", "with -libraries: how the clients reach the members; grpc-proxy needs quorate")
 	tuned        = flag.Bool("tuned", false, "with -libraries: use the client settings from docs/connect.md")
 )
 
@@ -38,7 +38,7 @@ func runLibraries() bool {
 			fmt.Fprintf(os.Stderr, "%s, %s: after a loss, the logs stay in %s\n", name, route, c.dir)
 			if runScenario(c, name, route, libraries) {
 				check(os.RemoveAll(c.dir))
-			} else if scenarios[name].mustBeLossless || scenarios[name].proxyMustHide && route != "direct" {
+			} else if scenarios[name].mustBeLossless || scenarios[name].proxyMustHide && hidesFreezes(route) {
 				passed = false
 			}
 		}

@@ -13,6 +13,12 @@ const haproxyExample = "../../../../../config/proxies/haproxy.cfg"
 // routes has the proxy for each way to the members.
 var routes = map[string]func(c *cluster, address string) *exec.Cmd{"direct": nil, "haproxy": haproxy, "grpc-proxy": grpcProxy}
 
+// hidesFreezes returns whether a route saves all clients from a frozen member. After HAProxy has closed its connection,
+// Node's default circuit breaker can keep a client away for too long.
+func hidesFreezes(route string) bool {
+	return route == "grpc-proxy" || route == "haproxy" && *tuned
+}
+
 // openRoute returns the endpoints for clients, and a function that stops their proxy.
 func openRoute(c *cluster, route string) (endpoints []string, stop func()) {
 	if routes[route] == nil {
@@ -26,7 +32,7 @@ func openRoute(c *cluster, route string) (endpoints []string, stop func()) {
 	return []string{"https://" + address}, func() { kill(command) }
 }
 
-// grpcProxy prepares the proxy of the server under test, with its default settings.
+// grpcProxy prepares Quorate's proxy with its default settings. With TLS, that of etcd requires client certificates.
 func grpcProxy(c *cluster, address string) *exec.Cmd {
 	certificate := c.dir + "/cert.pem"
 	return c.command("grpc-proxy", c.server, "grpc-proxy", "start",

@@ -9,7 +9,7 @@ import (
 type scenario struct {
 	// Whether a loss fails the run. In the other scenarios, the outcome depends on the clients' settings.
 	mustBeLossless bool
-	// Whether a loss fails the run if the clients use a proxy.
+	// Whether a loss fails the run on a route that hides freezes.
 	proxyMustHide bool
 	// Runs before the members start, if set.
 	prepare func(*cluster)
