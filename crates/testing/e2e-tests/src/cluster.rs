@@ -134,7 +134,7 @@ impl Cluster {
     /// each port and forward to the member.
     pub fn route_peers_through(&mut self, ports: &[u16]) {
         let routes = self.members.iter().zip(ports);
-        let urls = routes.map(|(member, port)| format!("http://{}:{port}", member.host));
+        let urls = routes.map(|(member, port)| format!("{}://{}:{port}", member.schemes[1], member.host));
         let urls: Vec<String> = urls.collect();
         let initial: Vec<String> = self
             .members

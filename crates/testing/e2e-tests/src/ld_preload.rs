@@ -93,13 +93,31 @@ pub struct DiskFaults {
     file: File,
 }
 
+/// The sync before which a process kills itself. Syncs are selected by up to 31 bytes of their description, which is
+/// `PATH by THREAD`.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct FatalSync {
+    /// The count begins with the first such sync.
+    pub first: &'static str,
+    /// Only such syncs are counted.
+    pub counted: &'static str,
+    /// Number of the sync, starting with 1.
+    pub nth: u64,
+}
+
+/// Positions in `struct faults`, in units of eight bytes.
+const SYNCS_LEFT_FIELD: u64 = 6;
+const FATAL_FIELD: u64 = 16;
+const FATAL_BYTES: usize = 256;
+
 impl DiskFaults {
     /// Compiles the library. Returns `None` without a C compiler.
     pub fn build() -> Option<DiskFaults> {
         let (dir, library) = compile(include_str!("../programs/c/disk.c"))?;
-        let file = File::create(dir.path().join("faults")).expect("a file for the faults");
+        let file = File::create_new(dir.path().join("faults")).expect("a file for the faults");
         let disk = DiskFaults { library, dir, file };
         disk.set(0, &[0; 6]);
+        disk.kill_at(None);
         Some(disk)
     }
 
@@ -120,6 +138,24 @@ impl DiskFaults {
     /// Makes the reads that include one byte of a file fail with an error number. 0 ends the fault.
     pub fn fail_reads(&self, file: &Metadata, offset: u64, errno: i32) {
         self.set(2, &[file.dev(), file.ino(), offset, errno as u64]);
+    }
+
+    /// Makes the process kill itself before a sync, and forgets the last such sync. `None` ends the fault.
+    pub fn kill_at(&self, sync: Option<FatalSync>) {
+        let FatalSync { first, counted, nth } = sync.unwrap_or_default();
+        let fields = format!("{:\0<16}{first:\0<32}{counted:\0<32}{:\0<FATAL_BYTES$}", "", "");
+        let written = self.file.write_all_at(fields.as_bytes(), 8 * SYNCS_LEFT_FIELD);
+        written.expect("the faults can be set");
+        // Last, because a running process acts on it at once.
+        self.set(SYNCS_LEFT_FIELD, &[nth]);
+    }
+
+    /// Returns the description of the sync at which the process has killed itself.
+    pub fn fatal_sync(&self) -> Option<String> {
+        let mut text = [0; FATAL_BYTES];
+        let read = self.file.read_exact_at(&mut text, 8 * FATAL_FIELD);
+        read.expect("the faults can be read");
+        (text[0] != 0).then(|| String::from_utf8_lossy(&text).trim_end_matches('\0').to_owned())
     }
 
     fn set(&self, first_field: u64, values: &[u64]) {

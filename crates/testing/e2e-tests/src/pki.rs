@@ -5,6 +5,7 @@ use rcgen::{
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SanType,
     SerialNumber,
 };
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
@@ -58,6 +59,14 @@ impl Authority {
     /// Issues a certificate for this machine that is currently valid.
     pub fn issue(&self, name: &str, serial: u64) -> Identity {
         self.sign(name, named(name), serial)
+    }
+
+    /// Issues a certificate that is also valid for further addresses.
+    pub fn issue_for(&self, name: &str, serial: u64, addresses: &[IpAddr]) -> Identity {
+        let mut params = named(name);
+        let addresses = addresses.iter().copied().map(SanType::IpAddress);
+        params.subject_alt_names.extend(addresses);
+        self.sign(name, params, serial)
     }
 
     /// Issues an expired certificate.
