@@ -15,6 +15,7 @@ pub const AFTERMATH: Duration = Duration::from_secs(1);
 pub enum Check {
     Linearizability,
     Writes,
+    Transactions,
     Watches,
     Leases,
     Locks,

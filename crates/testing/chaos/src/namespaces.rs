@@ -23,6 +23,9 @@ pub fn prepare() -> anyhow::Result<()> {
         "the variables QUORATE_CHAOS_* are internal: use --seeds"
     );
     run(Command::new("ip").args(["link", "set", "lo", "up"]))?;
+    // Each member gets a copy of the mounts, from which a disk must disappear when it is unmounted here. `unshare` has made
+    // them private first, so nothing is shared with the machine.
+    run(Command::new("mount").args(["--make-rshared", "/"]))?;
     // Keeps the names of the members' namespaces apart from those of other runs.
     run(Command::new("mount").args(["-t", "tmpfs", "names", "/run"]))
 }

@@ -29,8 +29,8 @@ pub struct Options {
     /// An earlier release or a program named etcd, which some members run until they are upgraded
     #[arg(long)]
     pub other: Option<PathBuf>,
-    /// Number of members [default: 3 or 5, by seed]
-    #[arg(long, value_parser = clap::value_parser!(u8).range(3..=7))]
+    /// Number of members. Fewer than three get only power cuts, kills, pauses and some load [default: 3 or 5, by seed]
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=7))]
     pub members: Option<u8>,
     /// Number of further members with --replica. With three, move-leader switches between the sites
     #[arg(long, default_value = "0", value_parser = clap::value_parser!(u8).range(0..=3), conflicts_with = "other")]

@@ -52,20 +52,29 @@ pub enum Fault {
     LargeWrites,
     SlowWrites,
     ManyReads,
+
+    PowerCut,
+    PowerCutAll,
+    PowerCutInFlush,
+    PowerCutInPurge,
+    PowerCutInSnapshot,
+    PowerCutInRestore,
+    PowerCutInImport,
 }
 
 /// First kind of each group of related faults.
-const GROUPS: [Fault; 6] = [
+const GROUPS: [Fault; 7] = [
     Fault::Kill,
     Fault::Isolate,
     Fault::SlowLog,
     Fault::FlipBit,
     Fault::MoveLeader,
     Fault::PausedReader,
+    Fault::PowerCut,
 ];
 
 /// Kinds whose procedures and limits take every member for a voter.
-const NEED_VOTERS: [Fault; 8] = [
+const NEED_VOTERS: [Fault; 10] = [
     Fault::FlipBit,
     Fault::ZeroBlock,
     Fault::CutFile,
@@ -74,12 +83,58 @@ const NEED_VOTERS: [Fault; 8] = [
     Fault::Wipe,
     Fault::Force,
     Fault::Restore,
+    Fault::PowerCutInRestore,
+    Fault::PowerCutInImport,
+];
+
+/// Kinds that work without a majority of other members.
+const NEED_NO_PEERS: [Fault; 12] = [
+    Fault::Kill,
+    Fault::KillAll,
+    Fault::Stop,
+    Fault::Pause,
+    Fault::Compact,
+    Fault::Defragment,
+    Fault::LargeWrites,
+    Fault::PowerCut,
+    Fault::PowerCutAll,
+    Fault::PowerCutInFlush,
+    Fault::PowerCutInPurge,
+    Fault::PowerCutInImport,
+];
+
+/// Kinds that a run with power cuts leaves out. Its disks cannot shrink, and a member cannot tell damage at the end of its
+/// log from a write that the power cut has interrupted.
+const NEED_STEADY_POWER: [Fault; 5] = [
+    Fault::FullDisk,
+    Fault::FlipBit,
+    Fault::ZeroBlock,
+    Fault::CutFile,
+    Fault::ReadError,
 ];
 
 impl Fault {
-    /// Returns whether the fault needs a healthy cluster, because it would otherwise lose writes.
+    /// Returns whether the fault needs a healthy cluster, because it would otherwise lose writes, or find no data.
     pub fn is_exclusive(self) -> bool {
-        matches!(self, Fault::Force | Fault::Restore)
+        self.founds_again() || self == Fault::PowerCutInImport
+    }
+
+    fn founds_again(self) -> bool {
+        matches!(self, Fault::Force | Fault::Restore | Fault::PowerCutInRestore)
+    }
+
+    fn is_power_cut(self) -> bool {
+        use Fault::*;
+        matches!(
+            self,
+            PowerCut
+                | PowerCutAll
+                | PowerCutInFlush
+                | PowerCutInPurge
+                | PowerCutInSnapshot
+                | PowerCutInRestore
+                | PowerCutInImport
+        )
     }
 }
 
@@ -119,6 +174,8 @@ pub struct Shape {
     pub is_strict: bool,
     /// Delay of both directions between two members, without faults.
     pub round_trip: Duration,
+    /// Whether all connections use TLS, and clients must authenticate.
+    pub is_secure: bool,
 }
 
 /// Everything that a seed decides.
@@ -133,11 +190,11 @@ impl Plan {
     pub fn new(options: &Options, seed: u64) -> Plan {
         let mut random = SplitMix64(support::mix(seed));
         let members = options.members.unwrap_or(random.pick(&[3, 3, 3, 5])).into();
-        let others = 1 + random.below(members as u64 - 1) as usize;
+        let others = 1 + random.below((members as u64 - 1).max(1)) as usize;
         let engine = random.pick(&[Engine::Rocksdb, Engine::Rocksdb, Engine::Rocksdb, Engine::Fjall]);
         // Has its own generator, so that the faults of a known seed stay the same.
         let round_trip_millis = SplitMix64(support::mix(!seed)).pick(&[0, 0, 1, 4, 20]);
-        let shape = Shape {
+        let mut shape = Shape {
             members,
             replicas: options.replicas.into(),
             others: options.other.as_ref().map_or(0, |_| others),
@@ -149,19 +206,33 @@ impl Plan {
             round_trip: options
                 .round_trip
                 .unwrap_or(Duration::from_millis(round_trip_millis)),
+            is_secure: seed % 3 == 2 && options.other.is_none(),
         };
         let at_once = random.pick(&[1, 2, 3, 3, 4]);
         let mut faults = options.faults.clone();
         let mut without = options.without.clone();
         without.extend(NEED_VOTERS.iter().filter(|_| options.replicas > 0));
+        let need_peers = Fault::value_variants()
+            .iter()
+            .filter(|it| !NEED_NO_PEERS.contains(it));
+        without.extend(need_peers.filter(|_| members < 3));
+        // The other binary may be unable to import what this one has reverted.
+        without.extend(options.other.as_ref().map(|_| Fault::PowerCutInImport));
         faults.retain(|fault| !without.contains(fault));
         if options.faults.is_empty() {
             faults = subset(&mut random, &without);
         }
-        // Every kind has its turn before one is repeated. Exclusive ones take long, and have one turn only.
+        if faults.iter().any(|fault| fault.is_power_cut()) {
+            faults.retain(|fault| !NEED_STEADY_POWER.contains(fault));
+        }
+        // With a short log, each flush is followed by the removal of entries.
+        shape.has_short_log |= [Fault::PowerCutInFlush, Fault::PowerCutInSnapshot]
+            .iter()
+            .any(|fault| faults.contains(fault));
+        // Every kind has its turn before one is repeated. A new cluster takes long, and has one turn only.
         let rounds = (0..options.steps).flat_map(|round| {
             let kinds = shuffled(&mut random, faults.clone()).into_iter();
-            kinds.filter(move |fault| round == 0 || !fault.is_exclusive())
+            kinds.filter(move |fault| round == 0 || !fault.founds_again())
         });
         let order: Vec<Fault> = rounds.take(options.steps).collect();
         let steps = order.into_iter().map(|fault| Step {
@@ -185,6 +256,10 @@ impl Plan {
     /// Returns whether the run has one of these faults.
     pub fn has(&self, faults: &[Fault]) -> bool {
         faults.iter().any(|fault| self.faults.contains(fault))
+    }
+
+    pub fn has_power_cuts(&self) -> bool {
+        self.faults.iter().any(|fault| fault.is_power_cut())
     }
 }
 
@@ -238,6 +313,22 @@ mod tests {
             assert_eq!(text(drawn), text(fixed));
         }
         assert_eq!(Vec::from_iter(round_trips), [0, 1, 4, 20]);
+    }
+
+    #[test]
+    fn a_third_of_the_seeds_are_secure_with_either_engine() {
+        let options = Options::parse_from([""]);
+        let shapes = (0..60).map(|seed| Plan::new(&options, seed).shape);
+        let engines = Vec::from_iter(shapes.filter(|it| it.is_secure).map(|it| it.engine));
+        assert_eq!(engines.len(), 20);
+        assert!(engines.contains(&Engine::Rocksdb) && engines.contains(&Engine::Fjall));
+    }
+
+    #[test]
+    fn kinds_that_a_run_cannot_survive_are_left_out() {
+        let faults = |arguments: &[&str]| Plan::new(&Options::parse_from(arguments), 0).faults;
+        assert_eq!(faults(&["", "--faults=cut-file,power-cut"]), [Fault::PowerCut]);
+        assert_eq!(faults(&["", "--faults=wipe,kill", "--members=1"]), [Fault::Kill]);
     }
 
     #[test]

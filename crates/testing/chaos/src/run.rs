@@ -2,13 +2,15 @@
 
 use crate::checks;
 use crate::clients::ledger::{self, Ledger};
+use crate::clients::lists::Lists;
 use crate::clients::watch::{self, Watched};
 use crate::clients::{Caller, leases, unusual};
 use crate::history::{Check, Request, Scope};
 use crate::nemesis::Nemesis;
 use crate::options::Options;
 use crate::plan::{Fault, Plan};
-use crate::testbed::{self, POLL, Testbed};
+use crate::security;
+use crate::testbed::{self, Host, POLL, Testbed};
 use crate::verdicts::{self, Verdict, Verdicts};
 use e2e_tests::{Coverage, RegisterWorkload};
 use std::cell::Cell;
@@ -20,12 +22,14 @@ use support::SplitMix64;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Quiet clients, each with its own connection, lease and watch.
-const FLEET_SIZE: usize = 12;
+/// Quiet clients, each with its own connection, lease and watch: this many in all, and for one member.
+const FLEET_SIZE_MAX: usize = 12;
+const FLEET_SIZE_PER_MEMBER: usize = 4;
 
 /// The running clients.
 struct Clients {
     ledger: Arc<Ledger>,
+    lists: Arc<Lists>,
     writers: Vec<JoinHandle<()>>,
     watchers: Vec<Arc<Mutex<Watched>>>,
     registers: RegisterWorkload,
@@ -80,7 +84,9 @@ pub async fn run(options: Options, seed: u64) -> anyhow::Result<i32> {
         history.now(),
         peak.get() >> 20
     );
-    totals.iter().for_each(|totals| println!("  {totals}"));
+    for line in [nemesis.power_cuts(), totals].into_iter().flatten() {
+        println!("  {line}");
+    }
     println!(
         "  longest waits in ms (with at most one other member faulty): {}",
         checks::longest_waits(&record)
@@ -109,6 +115,9 @@ async fn test(testbed: &Testbed, nemesis: &Nemesis<'_>, seed: u64) -> Option<Str
     let start = history.begin(Scope::Cluster, "start");
     let started = async || {
         testbed.wait_serving(testbed.members()).await;
+        if testbed.plan.shape.is_secure {
+            security::enable_authentication(testbed.client(0)).await?;
+        }
         match testbed
             .plan
             .has(&[Fault::PausedReader, Fault::UnreadResponses, Fault::SlowWrites])
@@ -118,7 +127,7 @@ async fn test(testbed: &Testbed, nemesis: &Nemesis<'_>, seed: u64) -> Option<Str
         }
     };
     eventually(testbed, Check::Healing, started).await?;
-    let clients = Clients::start(testbed, seed).await;
+    let clients = Clients::start(testbed, seed).await?;
     drop(start);
     sleep(5 * POLL).await;
     nemesis.run().await;
@@ -131,7 +140,7 @@ async fn test(testbed: &Testbed, nemesis: &Nemesis<'_>, seed: u64) -> Option<Str
     let totals = clients.finish_and_check(testbed).await?;
     eventually(testbed, Check::Hashes, async || checks::hashes(testbed).await).await;
     eventually(testbed, Check::Disk, async || checks::disk(testbed)).await;
-    for host in &testbed.hosts {
+    for host in judges(testbed) {
         let healed = async || {
             Verdict::ask(host.address)
                 .await
@@ -140,6 +149,15 @@ async fn test(testbed: &Testbed, nemesis: &Nemesis<'_>, seed: u64) -> Option<Str
         eventually(testbed, Check::Verdicts, healed).await?;
     }
     Some(totals)
+}
+
+/// Returns the members whose consoles can be asked. [`Verdict::ask`] neither uses TLS nor logs in.
+fn judges(testbed: &Testbed) -> &[Host] {
+    if testbed.plan.shape.is_secure {
+        &[]
+    } else {
+        &testbed.hosts
+    }
 }
 
 async fn observe_verdicts(testbed: &Testbed) {
@@ -153,7 +171,7 @@ async fn observe_verdicts(testbed: &Testbed) {
             }
         }
         let samples =
-            futures::future::join_all(testbed.hosts.iter().map(|host| Verdict::ask(host.address))).await;
+            futures::future::join_all(judges(testbed).iter().map(|host| Verdict::ask(host.address))).await;
         for (host, verdict) in testbed.hosts.iter().zip(samples) {
             if let Err(error) = verdicts.note_verdict(host.address, verdict, history.now()) {
                 history.violation(Check::Verdicts, error);
@@ -185,22 +203,38 @@ async fn eventually<T>(
 }
 
 impl Clients {
-    async fn start(testbed: &Testbed, seed: u64) -> Clients {
-        let (ledger, holders) = (Arc::<Ledger>::default(), Arc::default());
+    async fn start(testbed: &Testbed, seed: u64) -> Option<Clients> {
+        let (ledger, lists, holders) = (Arc::<Ledger>::default(), Arc::<Lists>::default(), Arc::default());
+        let size = testbed.hosts.len();
+        let connect = async |member| {
+            eventually(testbed, Check::Healing, async || {
+                Caller::new(testbed, member).await
+            })
+            .await
+        };
         let (mut writers, mut watching) = (Vec::new(), Vec::new());
         for member in testbed.members() {
-            let caller = Caller::new(testbed, member).await;
+            let caller = connect(member).await?;
             writers.push(tokio::spawn(ledger.clone().write(caller.clone())));
             tokio::spawn(ledger.clone().read(caller.clone()));
-            let caller = Caller::new(testbed, member).await;
+            // Transactions must conflict, also on a single member.
+            for client in 0..2usize.div_ceil(size) {
+                let random = SplitMix64(support::mix(seed) ^ support::mix((size * client + member) as u64));
+                writers.push(tokio::spawn(lists.clone().append(
+                    caller.clone(),
+                    ledger.clone(),
+                    random,
+                )));
+            }
+            let caller = connect(member).await?;
             tokio::spawn(leases::hold(caller.clone(), leases::Pace::EAGER));
             let random = SplitMix64(support::mix(seed) ^ member as u64);
             tokio::spawn(leases::compete(caller.clone(), Arc::clone(&holders), random));
             watching.push(vec![caller]);
         }
         watching.push(watching.concat());
-        for instance in 0..FLEET_SIZE {
-            let caller = Caller::new(testbed, instance % testbed.hosts.len()).await;
+        for instance in 0..FLEET_SIZE_MAX.min(FLEET_SIZE_PER_MEMBER * size) {
+            let caller = connect(instance % size).await?;
             tokio::spawn(leases::hold(caller.clone(), leases::Pace::FLEET));
             watching.push(vec![caller]);
         }
@@ -212,9 +246,9 @@ impl Clients {
         let endpoints: Vec<String> = testbed
             .hosts
             .iter()
-            .map(|host| format!("http://{}", host.address))
+            .map(|host| format!("http://{}", host.entrances.root))
             .collect();
-        Clients {
+        Some(Clients {
             watchers: watchers.collect(),
             registers: RegisterWorkload::start_paced(
                 &endpoints,
@@ -223,8 +257,9 @@ impl Clients {
                 2 * testbed.options.pause(),
             ),
             ledger,
+            lists,
             writers,
-        }
+        })
     }
 
     /// Stops the writers, and checks what all clients have seen. Returns the totals.
@@ -240,6 +275,14 @@ impl Clients {
         .await?;
         let checked = ledger::check(&self.ledger.outcomes.lock().expect("no panic"), &stored);
         checked.unwrap_or_else(|error| history.violation(Check::Writes, error));
+        eventually(testbed, Check::Healing, async || {
+            self.lists.read_all(testbed.client(0)).await
+        })
+        .await?;
+        let transactions = self.lists.check().unwrap_or_else(|error| {
+            history.violation(Check::Transactions, error);
+            0
+        });
         let mut events = 0;
         for watched in &self.watchers {
             let watched = || watched.lock().expect("no panic");
@@ -251,7 +294,7 @@ impl Clients {
             Coverage::default()
         });
         Some(format!(
-            "{} keys and {events} events are checked, {} operations are linearizable, {} operations are unchecked",
+            "{} keys, {transactions} transactions and {events} events are checked, {} operations are linearizable, {} operations are unchecked",
             stored.len(),
             coverage.linearizable,
             coverage.unchecked

@@ -1,16 +1,18 @@
-//! The cluster of a run. Each member has a network namespace, a file system in memory, and a supervisor like systemd.
+//! The cluster of a run. Each member has a network namespace, a disk in memory, and a supervisor like systemd.
 
 use crate::clients::connect;
 use crate::history::{Check, History};
+use crate::loop_disk::{LoopDisk, Loss};
 use crate::options::Options;
 use crate::plan::{Engine, Fault, Plan};
+use crate::security::{Entrances, Security};
 use anyhow::{Context, ensure};
 use bench::relay::Relay;
 use e2e_tests::{Clock, Cluster, DiskFaults, Member, Network, Setup, TcpProxy};
 use etcd_client::{Client, StatusResponse};
 use rustix::process::{Pid, Signal};
 use std::cell::{Cell, RefCell, RefMut};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::process::Command;
@@ -29,9 +31,12 @@ pub const POLL: Duration = Duration::from_millis(100);
 pub struct Host {
     pub client: Client,
     pub address: SocketAddr,
+    pub entrances: Entrances,
     pub peer_url: String,
     pub data: PathBuf,
     pub disk: DiskFaults,
+    /// Only runs with power cuts have one. The others use tmpfs, which can shrink.
+    loop_disk: Option<LoopDisk>,
     pub clock: Option<Clock>,
     /// In front of the peer port. Only runs with its faults have one, because a proxy hides that a process is gone.
     pub proxy: Option<TcpProxy>,
@@ -40,6 +45,8 @@ pub struct Host {
     /// Faults that allow the member to stop by itself.
     pub may_exit: Counter,
     pub paused: Counter,
+    /// Power cuts that wait for a certain sync of the member.
+    pub aimed_at: Counter,
     /// Whether the member still runs the other binary.
     pub runs_other: Cell<bool>,
     pub starts: Cell<u32>,
@@ -78,6 +85,7 @@ pub struct Testbed {
     pub history: Arc<History>,
     pub hosts: Vec<Host>,
     pub network: Network,
+    security: Option<Security>,
     cluster: RefCell<Cluster>,
 }
 
@@ -95,11 +103,15 @@ pub fn run(command: &mut Command) -> anyhow::Result<()> {
 impl Testbed {
     /// Prepares the members. The process must have its own network and mount namespaces.
     pub async fn new(options: Options, plan: Plan) -> anyhow::Result<Testbed> {
-        let mut cluster = Setup::default().prepare(plan.shape.members + plan.shape.replicas);
+        let (size, is_secure) = (plan.shape.members + plan.shape.replicas, plan.shape.is_secure);
+        let mut cluster = Setup::default().secure(is_secure, is_secure).prepare(size);
         let network = Network::around(&mut cluster).map_err(anyhow::Error::msg)?;
+        let ips = (0..size).map(|member| network.address(member).parse());
+        let ips: Vec<IpAddr> = ips.collect::<Result<_, _>>()?;
+        let security = is_secure.then(|| Security::new(&ips));
         let (mut hosts, mut ports) = (Vec::new(), Vec::new());
         for (number, member) in cluster.members.iter_mut().enumerate() {
-            let mut host = Host::new(member, &plan, network.address(number)).await?;
+            let mut host = Host::new(member, &plan, ips[number], security.as_ref()).await?;
             host.runs_other.set(number < plan.shape.others);
             let namespace = network.namespace(number);
             let mut entrance = SocketAddr::new(host.address.ip(), member.peer_port);
@@ -112,7 +124,7 @@ impl Testbed {
                 entrance = relay_in(&namespace, entrance, plan.shape.round_trip).await?;
             }
             if entrance.port() != member.peer_port {
-                host.peer_url = format!("http://{entrance}");
+                host.peer_url = format!("{}://{entrance}", if is_secure { "https" } else { "http" });
                 ports.push(entrance.port());
             }
             hosts.push(host);
@@ -125,6 +137,7 @@ impl Testbed {
             plan,
             hosts,
             network,
+            security,
         })
     }
 
@@ -142,6 +155,20 @@ impl Testbed {
 
     pub fn client(&self, member: usize) -> Client {
         self.hosts[member].client.clone()
+    }
+
+    /// Returns a command that runs a program beside the server.
+    pub fn program(&self, name: &str) -> Command {
+        Command::new(self.options.server().with_file_name(name))
+    }
+
+    /// Returns a command that runs `quoratectl` against some members.
+    pub fn quoratectl(&self, members: impl IntoIterator<Item = usize>) -> Command {
+        let endpoints = Vec::from_iter(members.into_iter().map(|member| self.member(member).endpoint()));
+        let mut command = self.program("quoratectl");
+        command.args(["--endpoints", &endpoints.join(",")]);
+        command.args(self.security.iter().flat_map(Security::operator_flags));
+        command
     }
 
     pub fn runs_etcd(&self, member: usize) -> bool {
@@ -177,6 +204,28 @@ impl Testbed {
         self.hosts[member].down.add()
     }
 
+    /// Cuts the power of several members at once. Keeps them down until the result is dropped.
+    pub fn cut_power(&self, members: &[usize], loss: Loss) -> Vec<Counted<'_>> {
+        let disks = members
+            .iter()
+            .map(|member| self.hosts[*member].loop_disk.as_ref());
+        let disks: Vec<&LoopDisk> = disks.collect::<Option<_>>().expect("the plan has power cuts");
+        members.iter().for_each(|member| self.notice_exit(*member));
+        let _down = Vec::from_iter(members.iter().map(|member| self.hosts[*member].down.add()));
+        // First, or the processes would see their disks fail. After this signal, no thread runs any more of its code.
+        members
+            .iter()
+            .for_each(|member| self.signal(*member, Signal::KILL));
+        for disk in &disks {
+            disk.power_off(loss).expect("the disk is mounted");
+        }
+        let down = members.iter().map(|member| self.kill(*member)).collect();
+        for disk in disks {
+            disk.power_on().expect("ext4 survives a power cut");
+        }
+        down
+    }
+
     /// Sends SIGTERM, and kills the member if it does not stop. Keeps it down until the result is dropped.
     pub async fn stop(&self, member: usize) -> Counted<'_> {
         let _held = (self.hosts[member].down.add(), self.hosts[member].may_exit.add());
@@ -195,7 +244,9 @@ impl Testbed {
         loop {
             for (member, host) in self.hosts.iter().enumerate() {
                 self.notice_exit(member);
-                if !self.is_running(member) && !host.down.any() && self.history.now() >= host.restart_at.get()
+                if !self.is_running(member)
+                    && !host.is_held_down()
+                    && self.history.now() >= host.restart_at.get()
                 {
                     self.start(member);
                 }
@@ -212,6 +263,9 @@ impl Testbed {
         self.set_flag(member, "election-timeout", shape.election_millis);
         self.set_flag(member, "strict-reconfig-check", shape.is_strict);
         self.set_flag(member, "watch-progress-notify-interval", "200ms");
+        for (name, value) in self.security.iter().flat_map(Security::member_flags) {
+            self.set_flag(member, &name, value);
+        }
         if shape.replicas > 0 {
             let voters = (0..shape.members).map(|it| format!("m{it}={}", self.hosts[it].peer_url));
             self.set_flag(member, "initial-cluster", voters.collect::<Vec<_>>().join(","));
@@ -219,7 +273,9 @@ impl Testbed {
             self.set_flag(member, "replica", member >= shape.members);
         }
         if shape.has_short_log {
-            self.set_flag(member, "snapshot-count", 50);
+            // A member that drops entries too early must get the chance between two power cuts.
+            let entries = if self.plan.has_power_cuts() { 10 } else { 50 };
+            self.set_flag(member, "snapshot-count", entries);
             self.set_flag(member, "snapshot-catchup-entries", 10);
         }
         if !self.runs_etcd(member) {
@@ -250,7 +306,7 @@ impl Testbed {
         };
         let host = &self.hosts[member];
         self.check_log(member);
-        if !host.down.any() {
+        if !host.is_held_down() {
             let words = self.last_error(member);
             let is_repeated = *host.last_words.borrow() == words;
             let reason = if is_repeated { "as before" } else { &words };
@@ -268,12 +324,19 @@ impl Testbed {
         }
     }
 
-    /// Reports a panic since the last start.
+    /// Reports a panic since the last start, and damage that a power cut has left. A repair would hide that.
     fn check_log(&self, member: usize) {
         let log = self.member(member).log();
         if let Some(at) = log.find("panicked at") {
             let text: String = log[at..].chars().take(300).collect();
             self.history.violation(Check::Panics, format!("m{member} {text}"));
+        }
+        if let Some(at) = log
+            .find("found corrupt files")
+            .filter(|_| self.plan.has_power_cuts())
+        {
+            let text = log[at..].lines().next().unwrap_or_default();
+            self.history.violation(Check::Repair, format!("m{member} {text}"));
         }
     }
 
@@ -325,13 +388,22 @@ impl Testbed {
 }
 
 impl Host {
-    async fn new(member: &mut Member, plan: &Plan, ip: String) -> anyhow::Result<Host> {
+    async fn new(
+        member: &mut Member,
+        plan: &Plan,
+        ip: IpAddr,
+        security: Option<&Security>,
+    ) -> anyhow::Result<Host> {
         let data = member.data_dir();
         std::fs::create_dir_all(&data)?;
-        let mount_options = format!("size={DISK_BYTES},mode=700");
-        run(Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &mount_options, "disk"])
-            .arg(&data))?;
+        let loop_disk = plan.has_power_cuts().then(|| LoopDisk::create(&data, DISK_BYTES));
+        let loop_disk = loop_disk.transpose()?;
+        if loop_disk.is_none() {
+            let mount_options = format!("size={DISK_BYTES},mode=700");
+            run(Command::new("mount")
+                .args(["-t", "tmpfs", "-o", &mount_options, "disk"])
+                .arg(&data))?;
+        }
         let disk = DiskFaults::build().context("a C compiler is missing")?;
         disk.delay_syncs([Duration::from_millis(plan.shape.sync_millis); 2]);
         let clock = plan.has(&[Fault::ClockJump]).then(Clock::build).flatten();
@@ -349,23 +421,38 @@ impl Host {
             .join(":");
         env.push(("LD_PRELOAD", &libraries));
         member.set_env(&env);
-        let address = SocketAddr::new(ip.parse()?, member.client_port);
+        let address = SocketAddr::new(ip, member.client_port);
+        let entrances = match security {
+            Some(security) => security.entrances(address).await?,
+            None => Entrances {
+                root: address,
+                login: None,
+            },
+        };
         Ok(Host {
-            client: connect(address).await,
+            client: connect(entrances.root).await,
             peer_url: member.peer_url(),
             address,
+            entrances,
             data,
             disk,
+            loop_disk,
             clock,
             proxy: None,
             down: Counter::default(),
             may_exit: Counter::default(),
             paused: Counter::default(),
+            aimed_at: Counter::default(),
             runs_other: Cell::default(),
             starts: Cell::default(),
             last_words: RefCell::default(),
             restart_at: Cell::default(),
         })
+    }
+
+    /// A member that has killed itself at a sync waits for its power cut.
+    fn is_held_down(&self) -> bool {
+        self.down.any() || self.aimed_at.any() && self.disk.fatal_sync().is_some()
     }
 }
 

@@ -54,7 +54,7 @@ pub(crate) async fn hold(mut caller: Caller, Pace { ttl, interval }: Pace) {
     loop {
         if let Some(mut lease) = grant(&mut caller, ttl).await {
             while renew(&mut caller, &mut lease, interval).await.is_none() {
-                caller.rest().await;
+                caller.rest_after_stream().await;
             }
             let (history, member) = (&caller.history, caller.member);
             let text = format!(

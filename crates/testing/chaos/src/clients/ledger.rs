@@ -20,6 +20,22 @@ pub enum Outcome {
     Unknown,
 }
 
+impl Outcome {
+    pub fn of_error(error: &Error) -> Outcome {
+        match error {
+            Error::GRpcStatus(status)
+                if status
+                    .metadata()
+                    .get("quorate-outcome")
+                    .is_some_and(|outcome| outcome == "not-applied") =>
+            {
+                Outcome::Rejected
+            }
+            _ => Outcome::Unknown,
+        }
+    }
+}
+
 /// Key of the final store. Its value must equal its name.
 #[derive(Clone, Debug)]
 pub struct Stored {
@@ -70,15 +86,7 @@ impl Ledger {
                         .insert(revision, caller.history.now());
                     Outcome::Acknowledged { revision }
                 }
-                Err(Error::GRpcStatus(status))
-                    if status
-                        .metadata()
-                        .get("quorate-outcome")
-                        .is_some_and(|outcome| outcome == "not-applied") =>
-                {
-                    Outcome::Rejected
-                }
-                Err(_) => Outcome::Unknown,
+                Err(error) => Outcome::of_error(&error),
             };
             self.outcomes
                 .lock()
@@ -101,7 +109,7 @@ impl Ledger {
     }
 
     /// Checks that the order of revisions agrees with real time, across all keys and members.
-    fn observe(&self, caller: &Caller, call: &str, revision: i64, least: i64) {
+    pub(super) fn observe(&self, caller: &Caller, call: &str, revision: i64, least: i64) {
         self.newest.fetch_max(revision, SeqCst);
         if revision < least {
             let text = format!(

@@ -2,11 +2,14 @@
 
 pub mod leases;
 pub mod ledger;
+mod list_history;
+pub mod lists;
 pub mod unusual;
 pub mod watch;
 
 use crate::history::{Check, History, Request};
-use etcd_client::{Client, ConnectOptions};
+use crate::security::{Entrances, PASSWORD, USER};
+use etcd_client::{Client, ConnectOptions, GetOptions};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,12 +19,24 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns a client with a connection of its own. The member need not be running.
 pub async fn connect(address: SocketAddr) -> Client {
-    let options = ConnectOptions::new()
+    let client = Client::connect([format!("http://{address}")], Some(options())).await;
+    client.expect("connections are made lazily")
+}
+
+/// Like [`connect`], but logs in if the cluster has users, and again whenever a call finds that the token is gone.
+async fn log_in(entrances: Entrances) -> anyhow::Result<Client> {
+    let Some(address) = entrances.login else {
+        return Ok(connect(entrances.root).await);
+    };
+    let options = options().with_user(USER, PASSWORD).with_auto_token_refresh(true);
+    Ok(Client::connect([format!("http://{address}")], Some(options)).await?)
+}
+
+fn options() -> ConnectOptions {
+    ConnectOptions::new()
         .with_connect_timeout(Duration::from_secs(1))
         .with_keep_alive(Duration::from_secs(1), Duration::from_secs(5))
-        .with_timeout(TIMEOUT);
-    let client = Client::connect([format!("http://{address}")], Some(options)).await;
-    client.expect("connections are made lazily")
+        .with_timeout(TIMEOUT)
 }
 
 /// Client of one member that makes one call after the other.
@@ -31,6 +46,7 @@ pub struct Caller {
     pub member: usize,
     pub history: Arc<History>,
     pause: Duration,
+    has_token: bool,
     /// Whether a call must succeed unless a fault excuses it.
     is_strict: bool,
     /// Start of the previous call, if that has succeeded.
@@ -38,17 +54,18 @@ pub struct Caller {
 }
 
 impl Caller {
-    pub async fn new(testbed: &crate::testbed::Testbed, member: usize) -> Caller {
+    pub async fn new(testbed: &crate::testbed::Testbed, member: usize) -> anyhow::Result<Caller> {
         let shape = &testbed.plan.shape;
-        Caller {
-            client: connect(testbed.hosts[member].address).await,
+        Ok(Caller {
+            client: log_in(testbed.hosts[member].entrances).await?,
+            has_token: shape.is_secure,
             member,
             history: testbed.history.clone(),
             pause: testbed.options.pause(),
             // The exceptions of docs/membership.md: leaders that do not repeat writes, and members that need a snapshot.
             is_strict: shape.others == 0 && !shape.has_short_log,
             last_success: None,
-        }
+        })
     }
 
     /// Makes a call and records it.
@@ -78,5 +95,14 @@ impl Caller {
     async fn rest(&self) {
         let factor = if self.last_success.is_some() { 1 } else { 3 };
         tokio::time::sleep(factor * self.pause).await;
+    }
+
+    /// Waits before the next attempt to open a stream. The library replaces a lost token only in calls with one response.
+    async fn rest_after_stream(&self) {
+        self.rest().await;
+        if self.has_token {
+            let local = GetOptions::new().with_serializable();
+            let _ = self.client.clone().get("0", Some(local)).await;
+        }
     }
 }

@@ -70,6 +70,26 @@ pub async fn write_large(
     Ok(())
 }
 
+/// Makes all members flush, by compacting more than a 32nd of the quota. Before that, a short log gets the chance to release
+/// the segments that these writes have filled, which it must not take.
+pub async fn cause_flush(mut client: Client, random: &mut SplitMix64) -> anyhow::Result<()> {
+    let value = incompressible(random, 500_000);
+    let mut newest = 0;
+    for _ in 0..5 {
+        newest = revision(client.put("large", value.clone(), None).await?.header());
+    }
+    fill_log(&client).await;
+    client.compact(newest, None).await?;
+    Ok(())
+}
+
+/// Writes more entries than a short log keeps.
+pub async fn fill_log(client: &Client) {
+    for _ in 0..3 {
+        join_all((0..10).map(|_| async { client.clone().put("filler", "", None).await })).await;
+    }
+}
+
 /// Sends so many transactions with long scans at once that applying them takes about `duration`.
 pub async fn write_slowly(address: SocketAddr, duration: Duration) -> anyhow::Result<()> {
     let scan = GetOptions::new().with_prefix().with_min_mod_revision(i64::MAX);

@@ -50,7 +50,7 @@ pub async fn watch(callers: Vec<Caller>, ledger: Arc<Ledger>, watched: Arc<Mutex
                 }
             }
         }
-        caller.rest().await;
+        caller.rest_after_stream().await;
     }
 }
 

@@ -3,6 +3,7 @@
 mod damage;
 mod network;
 mod operator;
+mod power;
 
 use crate::clients::ledger::revision;
 use crate::clients::unusual;
@@ -34,6 +35,7 @@ pub struct Nemesis<'a> {
     acted_at: Cell<Duration>,
     rules: RefCell<Vec<Vec<network::Rule>>>,
     sync_times: RefCell<Vec<[Duration; 2]>>,
+    cuts: RefCell<power::Cuts>,
     /// Connections of clients that have stopped reading. They stay until the end, because no client may prevent healing.
     stalled: RefCell<Vec<RawHttp2Client>>,
 }
@@ -50,6 +52,7 @@ impl<'a> Nemesis<'a> {
             acted_at: Cell::default(),
             rules: RefCell::default(),
             sync_times: RefCell::new(vec![[sync_time; 2]; testbed.hosts.len()]),
+            cuts: RefCell::default(),
             stalled: RefCell::default(),
         }
     }
@@ -139,7 +142,9 @@ impl<'a> Nemesis<'a> {
             FlipBit | ZeroBlock | CutFile | ReadError => self.damage(member, step).await,
             MoveLeader => self.move_leader(step).await,
             Replace | Wipe => self.replace_member(member, step).await,
-            Force | Restore => self.found_again(step).await,
+            Force | Restore | PowerCutInRestore => self.found_again(step).await,
+            PowerCut | PowerCutAll | PowerCutInFlush | PowerCutInPurge | PowerCutInSnapshot
+            | PowerCutInImport => self.cut_power(member, step).await,
             Compact | Defragment | PausedReader | UnreadResponses | LargeWrites | SlowWrites | ManyReads => {
                 // Other faults can make these calls fail.
                 if let Ok(Err(error)) = timeout(2 * PATIENCE, self.call(member, step)).await {
@@ -170,7 +175,7 @@ impl<'a> Nemesis<'a> {
     /// Returns a member, and in some cases further ones.
     fn with_others(&self, member: usize, random: &mut SplitMix64) -> Vec<usize> {
         let mut members = shuffled(random, self.testbed.others(member));
-        let count = if random.one_in(3) {
+        let count = if random.one_in(3) && !members.is_empty() {
             random.below(members.len() as u64)
         } else {
             0
@@ -198,7 +203,9 @@ impl<'a> Nemesis<'a> {
                 .filter(|call| call.request == Request::Put && call.is_ok && call.time.start > began)
                 .count()
         };
-        while writes() < 10 && fault.is_alone(history.now()) && self.damaged.borrow().is_empty() {
+        let has_quorum = self.testbed.plan.shape.members >= 3;
+        while has_quorum && writes() < 10 && fault.is_alone(history.now()) && self.damaged.borrow().is_empty()
+        {
             if history.now() > began + self.testbed.options.heal_time() {
                 return history.violation(
                     Check::Availability,
@@ -328,7 +335,10 @@ impl<'a> Nemesis<'a> {
     }
 
     async fn call(&self, member: usize, mut step: Step) -> anyhow::Result<()> {
-        let (address, mut client) = (self.testbed.hosts[member].address, self.testbed.client(member));
+        let (address, mut client) = (
+            self.testbed.hosts[member].entrances.root,
+            self.testbed.client(member),
+        );
         let scope = match step.fault {
             Fault::LargeWrites | Fault::SlowWrites | Fault::UnreadResponses => Scope::Load,
             _ => Scope::None,

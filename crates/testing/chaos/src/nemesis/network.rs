@@ -92,6 +92,16 @@ impl Nemesis<'_> {
         testbed.wait_serving(testbed.members()).await;
     }
 
+    /// Cuts the clients off from some members until `work` is done.
+    pub(super) async fn without_clients<T>(&self, members: &[usize], work: impl Future<Output = T>) -> T {
+        let rules = Vec::from_iter(members.iter().copied().map(Rule::DropClients));
+        self.apply(&rules);
+        self.rules.borrow_mut().push(rules.clone());
+        let result = work.await;
+        self.remove(&rules);
+        result
+    }
+
     fn remove(&self, rules: &[Rule]) {
         let mut active = self.rules.borrow_mut();
         let position = active.iter().position(|other| other == rules);

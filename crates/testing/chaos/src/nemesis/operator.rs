@@ -2,6 +2,7 @@
 
 use super::Nemesis;
 use super::damage::Damage;
+use super::power::Moment;
 use crate::history::{ActiveFault, Check, Scope};
 use crate::plan::{Fault, Step};
 use crate::testbed::{self, Counted, POLL};
@@ -42,12 +43,9 @@ impl<'a> Nemesis<'a> {
             .filter(|it| first.contains(it) != first.contains(&leader));
         let voters: Vec<String> = others.map(|it| format!("m{it}")).collect();
         let _fault = self.begin(Scope::Member(leader), format!("switch to {}", voters.join(" ")));
-        let endpoints: Vec<String> = testbed.hosts.iter().map(|it| it.address.to_string()).collect();
         loop {
-            let mut command = Command::new(testbed.options.server().with_file_name("quoratectl"));
-            command
-                .args(["--endpoints", &endpoints.join(","), "site", "switch"])
-                .args(&voters);
+            let mut command = testbed.quoratectl(testbed.members());
+            command.args(["site", "switch"]).args(&voters);
             match tokio::task::spawn_blocking(move || testbed::run(&mut command)).await {
                 Ok(Err(error)) => testbed
                     .history
@@ -123,11 +121,10 @@ impl<'a> Nemesis<'a> {
     /// Kills a member and empties its disk. Keeps it down until the result is dropped.
     fn wipe(&self, member: usize) -> Counted<'a> {
         let down = self.testbed.kill(member);
-        let emptied = testbed::run(Command::new("find").arg(&self.testbed.hosts[member].data).args([
-            "-mindepth",
-            "1",
-            "-delete",
-        ]));
+        let data = &self.testbed.hosts[member].data;
+        let emptied = testbed::run(Command::new("find").arg(data).args(["-mindepth", "1", "-delete"]));
+        // A power cut must not bring the files back.
+        let emptied = emptied.and_then(|()| Ok(rustix::fs::syncfs(std::fs::File::open(data)?)?));
         emptied.expect("the files of a stopped member can be deleted");
         down
     }
@@ -198,14 +195,20 @@ impl<'a> Nemesis<'a> {
         };
         let _fault = self.begin(Scope::Cluster, format!("{:?} from m{leader}", step.fault));
         let followers = testbed.others(leader);
-        let down: Vec<Counted> = followers.iter().map(|member| testbed.kill(*member)).collect();
+        // A follower can acknowledge a write just before the leader learns that it is committed.
+        let kill_followers = async {
+            sleep(5 * POLL).await;
+            testbed.wait_serving([leader]).await;
+            Vec::from_iter(followers.iter().map(|member| testbed.kill(*member)))
+        };
+        let down = self.without_clients(&followers, kill_followers).await;
         if testbed.leader().await != Some(leader) {
             return;
         }
         // Lets the leader apply its committed entries.
         sleep(10 * POLL).await;
-        if step.fault == Fault::Restore {
-            if let Err(error) = tokio::task::block_in_place(|| self.restore(leader, step.random.next())) {
+        if step.fault != Fault::Force {
+            if let Err(error) = tokio::task::block_in_place(|| self.restore(leader, &mut step)) {
                 testbed
                     .history
                     .violation(Check::Healing, format!("the restore has failed: {error}"));
@@ -226,32 +229,30 @@ impl<'a> Nemesis<'a> {
     }
 
     /// Restores all members from a snapshot of one.
-    fn restore(&self, source: usize, token: u64) -> anyhow::Result<()> {
+    fn restore(&self, source: usize, step: &mut Step) -> anyhow::Result<()> {
         let testbed = self.testbed;
-        let program = |name| Command::new(testbed.options.server().with_file_name(name));
+        let token = step.random.next();
         let directory = tempfile::tempdir()?;
         let file = directory.path().join("backup.db");
-        let endpoint = format!("--endpoints={}", testbed.hosts[source].address);
-        testbed::run(
-            program("quoratectl")
-                .args([&endpoint, "snapshot", "save"])
-                .arg(&file),
-        )?;
+        testbed::run(testbed.quoratectl([source]).args(["snapshot", "save"]).arg(&file))?;
         for (member, host) in testbed.hosts.iter().enumerate() {
             let _down = self.wipe(member);
-            testbed::run(
-                program("quorateutl")
-                    .args(["snapshot", "restore"])
-                    .arg(&file)
-                    .args([
-                        format!("--data-dir={}", host.data.display()),
-                        format!("--name=m{member}"),
-                        format!("--storage-backend={:?}", testbed.plan.shape.engine).to_lowercase(),
-                        format!("--initial-advertise-peer-urls={}", host.peer_url),
-                        format!("--initial-cluster={}", self.initial_cluster(testbed.members())),
-                        format!("--initial-cluster-token={token}"),
-                    ]),
-            )?;
+            let mut restore = testbed.program("quorateutl");
+            restore.args(["snapshot", "restore"]).arg(&file).args([
+                format!("--data-dir={}", host.data.display()),
+                format!("--name=m{member}"),
+                format!("--storage-backend={:?}", testbed.plan.shape.engine).to_lowercase(),
+                format!("--initial-advertise-peer-urls={}", host.peer_url),
+                format!("--initial-cluster={}", self.initial_cluster(testbed.members())),
+                format!("--initial-cluster-token={token}"),
+            ]);
+            if step.fault == Fault::Restore {
+                testbed::run(&mut restore)?;
+            } else if !self.cut_during(&mut restore, member, Moment::Restore, &mut step.random)? {
+                // If only its last sync was missing, the command refuses to run again, and the member must start.
+                let repeated = testbed::run(&mut restore);
+                repeated.or_else(|error| host.data.join("member/wal").exists().then_some(()).ok_or(error))?;
+            }
         }
         Ok(())
     }

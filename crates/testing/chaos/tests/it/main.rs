@@ -8,7 +8,8 @@ use std::process::{Child, Command, Stdio};
 fn start(server: &Path, directory: &Path, arguments: &str) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-chaos"));
     command.env("QUORATE_BIN", server).env("TMPDIR", directory);
-    command.args(arguments.split_whitespace()).arg("--members=3");
+    command.args(arguments.split_whitespace());
+    command.args((!arguments.contains("--members")).then_some("--members=3"));
     command
         .stdout(Stdio::piped())
         .spawn()
@@ -65,11 +66,81 @@ fn distant_replicas_cause_no_violation() {
     );
 }
 
+/// Leaves out the checks that depend on the speed of the machine. The other tests and `scripts/soak` have them.
+const POWER_CUTS: &str = "--at-once=1 --fault-millis=100 --round-trip-millis=0 --heal-seconds=90 \
+                          --ignore=availability,read-delay,leases,verdicts";
+
+/// Catches writes that a real engine loses with its power, and members that need help afterwards.
+#[needs(namespaces, mounts, exclusive_machine, "cc", "unshare")]
+#[test]
+fn power_cuts_cause_no_violation() {
+    let every_kind = "--steps=7 --faults=power-cut,power-cut-all,power-cut-in-flush,power-cut-in-purge,\
+                      power-cut-in-snapshot,power-cut-in-restore,power-cut-in-import";
+    // No other member can supply what a single one has lost.
+    let single = "--members=1 --steps=12 --faults=power-cut,power-cut-in-flush,power-cut-in-purge";
+    let runs = [
+        (
+            format!("--seeds=2 --engine=rocksdb {every_kind}"),
+            "is_secure: true",
+        ),
+        (
+            format!("--seeds=3 --engine=fjall {every_kind}"),
+            "is_secure: false",
+        ),
+        (
+            format!("--seeds=4 --engine=rocksdb {single}"),
+            "12 power cuts with Rocksdb",
+        ),
+        (
+            format!("--seeds=5 --engine=fjall {single}"),
+            "12 power cuts with Fjall",
+        ),
+    ];
+    let (server, directory) = (e2e_tests::server_binary(), std::env::temp_dir());
+    let runs = runs.map(|(run, text)| (start(&server, &directory, &format!("{run} {POWER_CUTS}")), text));
+    for ((has_passed, report), text) in runs.map(|(run, text)| (finish(run), text)) {
+        assert!(
+            has_passed && report.contains(" power cuts with ") && report.contains(text),
+            "{report}"
+        );
+    }
+}
+
+/// Catches a power cut that is no more than a kill. Each cut follows an acknowledged write, so the first one normally fails
+/// the run. To pass, the server would need the kernel to write back its files just before each of the 20.
+#[needs(namespaces, mounts, "cc", "unshare")]
+#[test]
+fn server_that_does_not_sync_is_found_within_20_cuts() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = wrapped_server(directory.path(), r#"set -- "$@" --unsafe-no-fsync"#);
+    let arguments = format!("--seeds=1 --members=1 --steps=20 --faults=power-cut {POWER_CUTS}");
+    let (has_passed, report) = finish(start(&server, directory.path(), &arguments));
+    let after_cut = report.split_once("the power of [0] fails").unwrap_or_default().1;
+    // The member serves without the writes, or notices that its log is incomplete.
+    let is_found = [
+        "Linearizability",
+        "Writes",
+        "Transactions",
+        "Watches",
+        "Exits",
+        "Repair",
+    ]
+    .iter()
+    .any(|check| after_cut.contains(&format!("VIOLATION of {check}")));
+    assert!(!has_passed && is_found, "{report}");
+}
+
 /// Writes a server that deletes its data at each start.
 fn forgetful_server(directory: &Path) -> PathBuf {
-    let server = directory.join("forgetful");
+    let forget = r#"for flag; do case $flag in --data-dir=*) rm -rf "${flag#*=}/member";; esac; done"#;
+    wrapped_server(directory, forget)
+}
+
+/// Writes a server that runs a shell command at each start.
+fn wrapped_server(directory: &Path, command: &str) -> PathBuf {
+    let server = directory.join("wrapped");
     let script = format!(
-        "#!/bin/sh\nfor flag; do case $flag in --data-dir=*) rm -rf \"${{flag#*=}}/member\";; esac; done\nexec '{}' \"$@\"\n",
+        "#!/bin/sh\n{command}\nexec '{}' \"$@\"\n",
         e2e_tests::server_binary().display()
     );
     std::fs::write(&server, script).unwrap();
