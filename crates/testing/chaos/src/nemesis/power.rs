@@ -20,7 +20,6 @@ use tokio::time::{sleep, timeout};
 const LOG: &str = "/member/wal";
 const STORE: &str = "/member/store";
 const INCOMING_SNAPSHOT: &str = "/member/received";
-const RECEIVED_SNAPSHOT: &str = "/member/snapshots/received";
 const PURGE: &str = " by upkeep";
 const ANY: &str = "";
 
@@ -211,13 +210,9 @@ impl<'a> Nemesis<'a> {
         sleep(5 * POLL).await;
         // A member notices the flush only when it applies further entries.
         let _ = timeout(PATIENCE, unusual::fill_log(&testbed.client(other))).await;
-        // The transfer, its end, and the switch to the new store.
-        let syncs = random.pick(&[
-            [INCOMING_SNAPSHOT, ANY],
-            [RECEIVED_SNAPSHOT, ANY],
-            [RECEIVED_SNAPSHOT, STORE],
-        ]);
-        self.aim(member, syncs, 8, random);
+        // The transfer, the replacement of the log, and the switch to the new store.
+        let (counted, syncs) = random.pick(&[(ANY, 8), (LOG, 3), (STORE, 8)]);
+        self.aim(member, [INCOMING_SNAPSHOT, counted], syncs, random);
         drop(down);
         self.wait_for_death(member, testbed.wait_serving([member])).await;
         Moment::Snapshot
