@@ -107,6 +107,57 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("setup", "quorateutl setup"),
 ];
 
+/// Flags that people try because another command has them: the command, the flag, and what to do instead.
+const OTHER_FLAGS: &[(&str, &str, &str)] = &[
+    ("backup init", "--from", "Use --destination."),
+    (
+        "backup init",
+        "--config-file",
+        "Give the backup location with --destination.",
+    ),
+    (
+        "backup choose",
+        "--config-file",
+        "Give the backup location with --from.",
+    ),
+    ("backup prune", "--dry-run", PREVIEWS),
+    ("backup restore-prefix", "--dry-run", PREVIEWS),
+    (
+        "split-brain show",
+        "--config-file",
+        "Give the member's data directory with --data-dir.",
+    ),
+    (
+        "split-brain keep",
+        "--config-file",
+        "Give the member's data directory with --data-dir.",
+    ),
+    (
+        "member set-aside",
+        "--data-dir",
+        "Give the member's configuration file with --config-file.",
+    ),
+    (
+        "lock",
+        "--timeout",
+        "No flag limits the wait. timeout(1) limits the wait and the command together.",
+    ),
+];
+const PREVIEWS: &str = "Without --apply, the command only shows a preview.";
+pub(crate) const TTL_FORMS: &str = "A TTL is a number of seconds, or a duration such as 30s, 5m or 7d.";
+
+/// Returns what to do about an unknown flag of `command`, which begins with the name of the program.
+fn flag_advice(command: &str, flag: &str, has_similar: bool) -> Option<&'static str> {
+    let (_, path) = command.split_once(' ')?;
+    let known = OTHER_FLAGS
+        .iter()
+        .find(|known| (known.0, known.1) == (path, flag));
+    let runs_commands = ["lock", "register"].contains(&path) && !has_similar;
+    let dashes =
+        runs_commands.then_some("If the flag is meant for your command, put -- before that command.");
+    known.map(|known| known.2).or(dashes)
+}
+
 /// Converts a parse error to cobra's message, with a suggestion for a mistyped command or flag. Prints the help if the
 /// error is a request for it.
 pub fn parse_failure(error: &clap::Error, grammar: &clap::Command) -> Failure {
@@ -160,7 +211,11 @@ pub fn parse_failure(error: &clap::Error, grammar: &clap::Command) -> Failure {
             _ => None,
         },
     };
-    let suggested = suggested.map_or(String::new(), |word| format!("Did you mean '{word}'?\n"));
+    let advice = flag_advice(&command, &given, suggested.is_some());
+    let suggested = match advice.filter(|_| error.kind() == ErrorKind::UnknownArgument) {
+        Some(advice) => format!("{advice}\n"),
+        None => suggested.map_or(String::new(), |word| format!("Did you mean '{word}'?\n")),
+    };
     Failure::error(format!("{message}\n{suggested}Run '{command} --help' for usage."))
 }
 
@@ -226,6 +281,28 @@ pub(crate) fn parse_size(text: &str) -> Result<usize, String> {
     parse_int(text)
         .map(|number| number.try_into().unwrap_or(0))
         .or_else(|error| text.parse().map_err(|_| error))
+}
+
+/// Returns the seconds of a duration with a unit, rounded up because leases count whole seconds.
+pub(crate) fn ttl_with_unit(text: &str) -> Option<i64> {
+    let nanos = go::parse_duration(text).ok()?.as_nanos();
+    nanos.div_ceil(1_000_000_000).try_into().ok()
+}
+
+/// Parses a TTL: a number of seconds as Go's flags take it, or a duration.
+pub(crate) fn parse_ttl(text: &str) -> Result<i64, String> {
+    parse_int(text).or_else(|error| ttl_with_unit(text).ok_or_else(|| format!("{error}\n{TTL_FORMS}")))
+}
+
+/// Parses a TTL that has no default for 0: a decimal number of seconds, or a duration.
+pub(crate) fn parse_positive_ttl(text: &str) -> Result<u32, String> {
+    let seconds = text
+        .parse()
+        .ok()
+        .or_else(|| ttl_with_unit(text))
+        .ok_or(TTL_FORMS)?;
+    let seconds = u32::try_from(seconds).ok().filter(|seconds| *seconds > 0);
+    seconds.ok_or_else(|| format!("the TTL must be between 1 and {} seconds", u32::MAX))
 }
 
 /// Parses a timeout. A negative one means 0.

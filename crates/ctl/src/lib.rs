@@ -18,6 +18,7 @@ mod file_access;
 mod global_flags;
 pub mod go;
 pub mod grammar;
+mod job;
 pub mod manual;
 pub mod print;
 pub mod progress;
@@ -47,10 +48,13 @@ pub fn run(args: Vec<OsString>) -> ExitCode {
     if let Some(args) = cli::offline::arguments(&args) {
         return cli::offline::run(&args).report();
     }
-    let invocation = match cli::parse(args) {
+    let mut invocation = match cli::parse(args) {
         Ok(invocation) => invocation,
         Err(failure) => return failure.report(),
     };
+    if let Err(error) = invocation.command.fork_supervisors() {
+        return Failure::error(format!("cannot start a process: {}", go::io_error(&error))).report();
+    }
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return Failure::io(error).report(),

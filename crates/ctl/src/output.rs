@@ -11,10 +11,12 @@ macro_rules! print_error {
 }
 
 pub(crate) fn write_error(line: std::fmt::Arguments<'_>) {
-    match std::io::stderr().is_terminal() {
-        true => eprintln!("{}", harmless(line.to_string().as_bytes())),
-        false => eprintln!("{line}"),
-    }
+    let line = match std::io::stderr().is_terminal() {
+        true => format!("{}\n", harmless(line.to_string().as_bytes())),
+        false => format!("{line}\n"),
+    };
+    // A terminal that has hung up must not end a program that still has a job to stop.
+    _ = std::io::stderr().write_all(line.as_bytes());
 }
 
 /// Prints a line in the format of etcd's logs, which programs that call etcdctl know to ignore.

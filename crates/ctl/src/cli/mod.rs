@@ -148,6 +148,17 @@ pub(crate) enum Command {
     Options,
 }
 
+impl Command {
+    /// Creates the processes that will run the command's jobs. See [`crate::job::Supervisor::fork`].
+    pub(crate) fn fork_supervisors(&mut self) -> std::io::Result<()> {
+        match self {
+            Command::Lock(flags) => flags.fork_supervisor(),
+            Command::Register(flags) => flags.fork_supervisors(),
+            _ => Ok(()),
+        }
+    }
+}
+
 /// Parses a command line, which begins with the name of the program. If it requests help, prints the help and returns a
 /// silent failure with exit code 0.
 pub(crate) fn parse(args: Vec<OsString>) -> Result<Invocation> {
@@ -238,7 +249,9 @@ fn environment(matches: &ArgMatches) -> Result<Vec<OsString>> {
     }
     for (name, value) in std::env::vars_os() {
         let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
-        if name.starts_with(PREFIX) && !known.iter().any(|known| *known == name) {
+        // etcdctl needed it before 3.4, and most tutorials still set it.
+        let selects_this_api = name == "ETCDCTL_API" && matches!(value.trim(), "3" | "");
+        if name.starts_with(PREFIX) && !selects_this_api && !known.iter().any(|known| *known == name) {
             let setting = format!("{name}={value}");
             log(
                 "warn",

@@ -103,6 +103,46 @@ fn mistyped_commands_and_flags_get_a_suggestion() {
 }
 
 #[test]
+fn flags_of_other_commands_get_advice() {
+    check(
+        &["lock", "a", "sh", "-c", "true"],
+        1,
+        "put -- before that command",
+    );
+    check(&["lock", "--timeout", "1s", "a"], 1, "No flag limits the wait");
+    check(&["lock", "--tll", "1", "a"], 1, "Did you mean '--ttl'?");
+}
+
+#[test]
+fn ttls_take_units() {
+    for command in [
+        "lock a --ttl",
+        "elect a b --ttl",
+        "register a b --ttl",
+        "lease grant",
+    ] {
+        let with = |ttl| Vec::from_iter(command.split(' ').chain([ttl, "--endpoints=nowhere"]));
+        for ttl in ["30", "30s", "7d", "1h30m"] {
+            check(&with(ttl), 128, "invalid endpoint");
+        }
+        let code = if command == "lease grant" { 128 } else { 1 };
+        check(&with("30x"), code, "or a duration such as 30s");
+    }
+    check(&["register", "a", "b", "--ttl=0s"], 1, "must be between 1 and");
+    check(
+        &["register", "a", "b", "--check= "],
+        128,
+        "--check needs a command",
+    );
+}
+
+#[test]
+fn only_another_version_of_the_api_causes_a_warning() {
+    let warns = |version| !run(&["version"], &[("ETCDCTL_API", version)]).stderr.is_empty();
+    assert!(!warns("3") && warns("2"));
+}
+
+#[test]
 fn commands_of_other_tools_name_the_right_one() {
     check(&["set", "a", "b"], 1, "Did you mean 'put'?");
     check(&["DELETE", "a"], 1, "Did you mean 'del'?");

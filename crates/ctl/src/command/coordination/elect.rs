@@ -1,19 +1,19 @@
 //! `elect`
 
-use super::lock::{cancel, hold, interrupted, wait_for_turn};
+use super::lock::interrupted;
 use super::lock_loss::Loss;
+use super::turn::{self, SESSION_TTL, hold, wait_for_turn};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
+use crate::grammar::parse_ttl;
 use crate::manual::Page;
 use crate::print::Report;
 use clap::Args;
 use client::pb::etcdserverpb::RangeResponse;
-use client::{Election, Observer, Session};
+use client::{Election, Observer};
 use prost::Message;
 use std::time::Duration;
 
-/// TTL of etcdctl's sessions, in seconds.
-const SESSION_TTL: i64 = 60;
 const LOST: &str = "elect: session expired: the leadership is lost";
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -43,13 +43,16 @@ pub struct Flags {
     /// Observe the election: print each new leader
     #[arg(short, long)]
     listen: bool,
+    /// Time before the next candidate leads if this client disappears, in seconds or with a unit
+    #[arg(value_name = "TTL", long, default_value_t = SESSION_TTL, value_parser = parse_ttl)]
+    ttl: i64,
 }
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
     match (&flags.args[..], flags.listen) {
         ([name], true) => observe(context, name).await,
         ([_], false) => Err(Failure::arguments("no proposal argument but -l not set")),
-        ([name, proposal], false) => campaign(context, name, proposal).await,
+        ([name, proposal], false) => campaign(context, name, proposal, flags.ttl).await,
         ([_, _], true) => Err(Failure::arguments("proposal given but -l is set")),
         _ => Err(Failure::arguments(
             "elect takes one election name argument and an optional proposal argument",
@@ -74,16 +77,15 @@ async fn observe(context: &Context, name: &str) -> Result {
     }
 }
 
-async fn campaign(context: &Context, name: &str, proposal: &str) -> Result {
-    let client = context.client_without_timeout().await?;
-    let session = Session::begin(&client, SESSION_TTL).await?;
+async fn campaign(context: &Context, name: &str, proposal: &str, ttl: i64) -> Result {
+    let (session, mut signals) = turn::begin(context, if ttl > 0 { ttl } else { SESSION_TTL }).await?;
     let proposal = proposal.to_owned().into();
     let election = tokio::select! {
-        election = wait_for_turn(&session, Election::campaign(&session, name, proposal)) => election?,
-        signal = interrupted() => return signal.and(cancel(context, session).await),
+        election = wait_for_turn(&session, name, Election::campaign(&session, name, proposal)) => election?,
+        _ = signals.next() => return turn::cancel(context, session).await,
     };
     tokio::select! {
-        held = hold(context, &session, election.key()) => held?,
+        held = hold(context, &session, election.key(), &mut signals) => held?,
         () = election.lost() => return Err(Loss::note(&session, Duration::ZERO).explain(LOST).await),
     }
     Ok(election.resign().await?)

@@ -4,6 +4,7 @@ use crate::command::args::{number_error, single};
 use crate::command::{attribution, console};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
+use crate::grammar::{TTL_FORMS, ttl_with_unit};
 use crate::manual::Page;
 use crate::output::print_line;
 use crate::print::{self, Format, Report};
@@ -15,7 +16,10 @@ use client::pb::etcdserverpb::{
 pub const PAGES: &[Page] = &[
     Page {
         path: "lease grant",
-        args: &[("TTL", "Seconds until the lease expires unless it is renewed")],
+        args: &[(
+            "TTL",
+            "Time until the lease expires unless it is renewed, in seconds or with a unit",
+        )],
         examples: &[(
             "Write a key that disappears after a minute",
             "quoratectl lease grant 60\nquoratectl put --lease=32695410dcc0ca06 session alive",
@@ -95,9 +99,10 @@ pub async fn run(context: &Context, command: Command) -> Result {
     match command {
         Command::Grant { args } => {
             let ttl = single(&args, "lease grant command needs TTL argument")?;
-            let ttl = ttl.parse::<i64>().map_err(|error| {
+            let ttl = ttl.parse::<i64>().or_else(|error| {
                 let reason = number_error("ParseInt", ttl, error.kind());
-                Failure::arguments(format!("bad TTL ({reason})"))
+                ttl_with_unit(ttl)
+                    .ok_or_else(|| Failure::arguments(format!("bad TTL ({reason})\n{TTL_FORMS}")))
             })?;
             let request = LeaseGrantRequest { ttl, id: 0 };
             let response = context.client().await?.lease_grant(request).await;

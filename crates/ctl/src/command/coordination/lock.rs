@@ -1,24 +1,23 @@
 //! `lock`
 
-use super::job::Job;
 use super::lock_loss::Loss;
+use super::turn::{self, hold, wait_for_turn};
 use crate::command::child_input;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::go::io_error;
-use crate::grammar::parse_int;
+use crate::grammar::parse_ttl;
+use crate::job::{self, Event, Job, Signals, Supervisor};
 use crate::manual::Page;
-use crate::print::Report;
-use bytes::Bytes;
 use clap::Args;
-use client::pb::etcdserverpb::RangeRequest;
-use client::{Mutex, Session, outlast_outage};
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
+use client::{Mutex, Session};
+use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::MissedTickBehavior;
+
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
     path: "lock",
@@ -45,12 +44,25 @@ const LOST: &str = "session expired: the lock is lost";
 #[derive(Args, Debug)]
 pub struct Flags {
     args: Vec<String>,
-    /// Seconds before the lock is released if this client disappears
-    #[arg(value_name = "SECONDS", long, default_value_t = 10, value_parser = parse_int)]
+    /// Time before the lock is released if this client disappears, in seconds or with a unit
+    #[arg(value_name = "TTL", long, default_value_t = 10, value_parser = parse_ttl)]
     ttl: i64,
     /// Forward standard input to the command
     #[arg(long)]
     stdin: bool,
+    #[arg(skip)]
+    supervisor: Option<Supervisor>,
+}
+
+impl Flags {
+    pub(crate) fn fork_supervisor(&mut self) -> io::Result<()> {
+        if let [_, program, arguments @ ..] = &self.args[..] {
+            let mut command = Command::new(program);
+            command.args(arguments).stdin(child_input::stdio(self.stdin));
+            self.supervisor = Some(Supervisor::fork(command)?);
+        }
+        Ok(())
+    }
 }
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
@@ -59,125 +71,151 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             "lock takes a lock name argument and an optional command to execute",
         ));
     };
-    // etcdctl uses the default of its sessions for these values.
-    let ttl = if flags.ttl > 0 { flags.ttl } else { 60 };
-    let session = Session::begin(&context.client_without_timeout().await?, ttl).await?;
-    let mutex = tokio::select! {
-        mutex = wait_for_turn(&session, Mutex::lock(&session, name)) => mutex?,
-        signal = interrupted() => return signal.and(cancel(context, session).await),
+    let ttl = if flags.ttl > 0 {
+        flags.ttl
+    } else {
+        turn::SESSION_TTL
     };
-    if let Some((program, arguments)) = command.split_first() {
-        let grace = GRACE_MAX.min(Duration::from_secs(ttl.unsigned_abs()) / 10);
-
-        let mut command = Command::new(program);
-        command.args(arguments).stdin(child_input::stdio(flags.stdin));
-        let result = run_locked(&session, mutex, program, command, grace).await;
+    let job = flags.supervisor.map(Job::new).transpose().map_err(Failure::io)?;
+    let (session, mut signals) = turn::begin(context, ttl).await?;
+    let mutex = tokio::select! {
+        mutex = wait_for_turn(&session, name, Mutex::lock(&session, name)) => mutex?,
+        _ = signals.next() => return turn::cancel(context, session).await,
+    };
+    if let Some((job, program)) = job.zip(command.first()) {
+        let locked = LockedJob {
+            job,
+            session: &session,
+            grace: GRACE_MAX.min(Duration::from_secs(ttl.unsigned_abs()) / 10),
+            timeout: context.timeout,
+        };
+        let result = locked.run(mutex, program, &mut signals).await;
         if !flags.stdin {
             child_input::warn_of_loss().await;
         }
         return result;
     }
     tokio::select! {
-        held = hold(context, &session, mutex.key()) => held?,
+        held = hold(context, &session, mutex.key(), &mut signals) => held?,
         () = mutex.lost() => return Err(Loss::note(&session, Duration::ZERO).explain(LOST).await),
     }
     Ok(mutex.unlock().await?)
 }
 
-/// Runs a command and releases the lock. Stops the command if the lock is lost.
-async fn run_locked(
-    session: &Session,
-    mutex: Mutex,
-    program: &str,
-    mut command: Command,
+/// A job that must not outlast a lock.
+struct LockedJob<'a> {
+    job: Job,
+    session: &'a Session,
+    /// Time between SIGTERM and SIGKILL if the lock is lost.
     grace: Duration,
-) -> Result {
-    command
-        .env("ETCD_LOCK_KEY", OsStr::from_bytes(mutex.key()))
-        .env("ETCD_LOCK_REV", mutex.revision().to_string())
-        .env("ETCD_LOCK_FENCING_TOKEN", mutex.fencing_token().to_string());
-    let mut job = match Job::start(command) {
-        Ok(job) => job,
-        Err(error) => {
+    /// Time limit for the release after a signal to stop.
+    timeout: Duration,
+}
+
+impl LockedJob<'_> {
+    /// Runs the job, and releases the lock when it is gone.
+    async fn run(mut self, mutex: Mutex, program: &str, signals: &mut Signals) -> Result {
+        let variables = [
+            // The name of the lock is valid UTF-8.
+            ("ETCD_LOCK_KEY", String::from_utf8_lossy(mutex.key()).into_owned()),
+            ("ETCD_LOCK_REV", mutex.revision().to_string()),
+            ("ETCD_LOCK_FENCING_TOKEN", mutex.fencing_token().to_string()),
+        ];
+        signals.catch_others().map_err(Failure::io)?;
+        self.extend_deadline();
+        if let Err(error) = self.job.start(&variables).await {
             // Best effort: the key disappears with the session.
             _ = mutex.unlock().await;
-            return Err(Failure::error(match program.contains('/') {
-                true => format!("fork/exec {program}: {}", io_error(&error)),
-                false => format!("exec: {program:?}: executable file not found in $PATH"),
-            }));
+            return Err(Failure::error(
+                match program.contains('/') || error.kind() != io::ErrorKind::NotFound {
+                    true => format!("fork/exec {program}: {}", io_error(&error)),
+                    false => format!("exec: {program:?}: executable file not found in $PATH"),
+                },
+            ));
         }
-    };
-    let ended = tokio::select! {
-        biased;
-        status = job.wait() => Some(status),
-        // The command must have ended when the cluster gives the lock to the next client.
-        () = session.expires_within(grace) => None,
-        () = mutex.lost() => None,
-    };
-    let Some(status) = ended else {
-        let loss = Loss::note(session, grace);
-        let message = match job.stop(grace).await {
-            true => format!("{LOST}, and the command was stopped"),
-            false => format!("{LOST}, and processes of the command cannot be stopped"),
+        self.wait(&mutex, signals).await?;
+        let status = self.job.status();
+        let ending = status_text(status);
+        // Without a signal, an outage can delay the release for a whole TTL.
+        let impatience = async {
+            while !signals.next().await.is_stop() {}
+            tokio::time::sleep(self.timeout).await;
         };
-        return Err(loss.explain(message).await);
-    };
-    let ending = status_text(status);
-    match (status.code(), mutex.release().await) {
-        (_, Ok(false)) => {
-            let message = format!("{LOST}, and the command has ended with {ending}");
-            Err(Loss::note(session, Duration::ZERO).explain(message).await)
+        let released = tokio::select! {
+            released = mutex.release() => released,
+            () = impatience => Err(client::Error::Timeout),
+        };
+        match (status.code(), released) {
+            (_, Ok(false)) => {
+                let message = format!("{LOST}, and the command has ended with {ending}");
+                Err(Loss::note(self.session, Duration::ZERO).explain(message).await)
+            }
+            (Some(0), Ok(true)) => Ok(()),
+            (Some(0), Err(error)) => Err(Failure::error(format!(
+                "{error}\nThe command has succeeded, but the release of the lock is not confirmed. It ends with its TTL."
+            ))),
+            (code, _) => Err(Failure::with_code(
+                code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1),
+                ending,
+            )),
         }
-        (Some(0), Ok(true)) => Ok(()),
-        (Some(0), Err(error)) => Err(Failure::error(format!(
-            "{error}\nThe command has succeeded, but the release of the lock is not confirmed. It ends with its TTL."
-        ))),
-        (code, _) => Err(Failure::with_code(
-            code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1),
-            ending,
-        )),
     }
-}
 
-/// Waits for a lock or a leadership. Adds the cause if the place in the queue is lost.
-pub(super) async fn wait_for_turn<T>(
-    session: &Session,
-    turn: impl Future<Output = client::Result<T>>,
-) -> Result<T> {
-    match turn.await {
-        Err(error @ client::Error::SessionExpired) => {
-            Err(Loss::note(session, Duration::ZERO).explain(error).await)
+    /// Passes signals on until the job is gone. If the lock is lost first, stops the job and fails.
+    async fn wait(&mut self, mutex: &Mutex, signals: &mut Signals) -> Result {
+        let mut lost = std::pin::pin!(mutex.lost());
+        let mut extensions = tokio::time::interval(self.grace / 4);
+        extensions.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut is_stuck = false;
+        loop {
+            tokio::select! {
+                biased;
+                event = self.job.next() => match event {
+                    Event::Exited => {}
+                    Event::Overdue => break,
+                    Event::Stuck => {
+                        is_stuck = true;
+                        print_error!("Warning: processes of the command cannot be stopped. The lock is held until they end.");
+                    }
+                    Event::Gone => return Ok(()),
+                },
+                // The job must be gone when the cluster gives the lock to the next client.
+                () = self.session.expires_within(self.grace) => break,
+                () = &mut lost => break,
+                received = signals.next() => match is_stuck && received.is_stop() {
+                    true => return Err(Failure::error("processes of the command still run, and the lock ends with its TTL")),
+                    false => self.job.signal(received),
+                },
+                _ = extensions.tick() => self.extend_deadline(),
+            }
         }
-        result => Ok(result?),
-    }
-}
-
-/// Prints the key of a lock or a leadership, and waits for SIGINT or SIGTERM.
-pub(super) async fn hold(context: &Context, session: &Session, key: &Bytes) -> Result {
-    let request = RangeRequest {
-        key: key.clone(),
-        ..Default::default()
-    };
-    let print = async {
-        let response = outlast_outage(|| session.client().range(request.clone())).await?;
-        if response.kvs.is_empty() {
-            return Err(Failure::error("lock lost on init"));
+        let loss = Loss::note(self.session, self.grace);
+        self.job.stop(self.grace);
+        while !is_stuck {
+            match self.job.next().await {
+                Event::Gone => {
+                    return Err(loss.explain(format!("{LOST}, and the command was stopped")).await);
+                }
+                event => is_stuck = event == Event::Stuck,
+            }
         }
-        context.print(Report::Get(&response))?;
-        std::future::pending().await
-    };
-    tokio::select! {
-        biased;
-        signal = interrupted() => signal,
-        failure = print => failure,
+        let message = format!("{LOST}, and processes of the command cannot be stopped");
+        Err(loss.explain(message).await)
     }
-}
 
-/// Leaves the queue after a signal, by revoking the lease. Always fails.
-pub(super) async fn cancel(context: &Context, session: Session) -> Result {
-    // Best effort: the lease expires anyway.
-    _ = tokio::time::timeout(context.timeout, session.close()).await;
-    Err(Failure::error("context canceled"))
+    /// Tells the supervisor when the lease can expire, in case this program is paused. The supervisor allows less time
+    /// for stopping, so that it never acts before a program that is running.
+    fn extend_deadline(&mut self) {
+        let now = job::now();
+        // A session only tells whether it expires within a given time, so this is a binary search.
+        let mut left = Duration::ZERO;
+        for step in (0..40).rev().map(|bit| Duration::from_millis(1 << bit)) {
+            if self.session.lapse(left + step).is_none() {
+                left += step;
+            }
+        }
+        self.job.set_deadline(now + left, self.grace / 2);
+    }
 }
 
 /// Waits for SIGINT or SIGTERM.

@@ -22,6 +22,7 @@ macro_rules! on_both {
 mod cancellation;
 mod command;
 mod faults;
+mod jobs;
 mod recipes;
 mod world;
 

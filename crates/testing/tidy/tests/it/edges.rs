@@ -249,6 +249,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "console",
             "console-ui",
             "key-file",
+            "lease",
             "quorate-client",
             "restore-prefix",
             "seeded-bugs",
