@@ -4,7 +4,9 @@ use super::age::period;
 use super::console::{columns, padded, printable, time};
 use crate::go;
 use client::pb::quorate::attribution::v1::*;
-use client::pb::quorate::console::v1::LockQueue;
+use client::pb::quorate::console::v1::{LockClaim, LockQueue};
+use lease::lock::Queue;
+use model::LeaseId;
 use std::collections::{BTreeMap, HashMap};
 
 const UNKNOWN: &str = "unknown";
@@ -121,7 +123,12 @@ pub(crate) fn leases(leases: &[LeaseInfo]) -> String {
     )
 }
 
-/// Returns a line for each holder and waiter.
+/// Returns whether an entry of a queue is another key that the later claims wait for.
+pub(crate) fn is_blocker(lock: &LockQueue, entry: &LockClaim) -> bool {
+    Queue::name_of(&entry.key, LeaseId(entry.lease)) != Some(&lock.name)
+}
+
+/// Returns a line for each holder and waiter, and for each key that blocks a waiter.
 pub(crate) fn locks(locks: &[LockQueue], owners: &OwnersResponse) -> String {
     // A key that was created again between the two queries is another claim.
     let known: HashMap<_, _> = owners
@@ -132,6 +139,13 @@ pub(crate) fn locks(locks: &[LockQueue], owners: &OwnersResponse) -> String {
     let mut rows = Vec::new();
     for lock in locks {
         for (position, claim) in lock.claims.iter().enumerate() {
+            if is_blocker(lock, claim) {
+                let mut row = vec![printable(&lock.name), "blocked".into()];
+                row.resize(8, "-".into());
+                row.push(format!("by the key {}", short_value(&claim.key)));
+                rows.push(row);
+                continue;
+            }
             let key = known.get(&(&claim.key[..], claim.create_revision));
             let (state, start_ms) = match position {
                 0 if claim.value.is_empty() => ("holding", key.map(|key| key.held_since_ms)),
@@ -184,7 +198,7 @@ pub(crate) fn instances(response: &LeasedKeysResponse) -> String {
         row
     };
     table(
-        "KEY,AGE,TTL,USER,ADDRESS,LIBRARY,VALUE",
+        "KEY,AGE,TTL,USER,CLIENT,LIBRARY,VALUE",
         0,
         response.keys.iter().map(row),
     )

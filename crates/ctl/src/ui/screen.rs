@@ -1,6 +1,7 @@
 //! The screens, and their contents as text.
 
 use crate::go;
+use crate::print::attribution::is_blocker;
 use crate::print::console::{event, printable, timed_change};
 use crate::print::top;
 use bytes::Bytes;
@@ -254,13 +255,17 @@ fn search(found: &SearchResponse) -> Content {
 
 fn locks(response: &LocksResponse) -> Content {
     let row = |lock: &LockQueue| {
-        let holder = lock.claims.first().cloned().unwrap_or_default();
-        vec![
-            printable(&lock.name),
-            format!("{:x}", holder.lease),
-            (lock.count - 1).to_string(),
-            printable(&holder.value),
-        ]
+        let first = lock.claims.first().cloned().unwrap_or_default();
+        let (holder, value) = match is_blocker(lock, &first) {
+            true => (
+                "none".to_owned(),
+                format!("blocked by the key {}", printable(&first.key)),
+            ),
+            false => (format!("{:x}", first.lease), printable(&first.value)),
+        };
+        let blockers = lock.claims.iter().skip(1).filter(|entry| is_blocker(lock, entry));
+        let waiting = lock.count - 1 - blockers.count() as i64;
+        vec![printable(&lock.name), holder, waiting.to_string(), value]
     };
     let rows = response.locks.iter().map(row).collect();
     Content::Table(&["NAME", "HOLDER", " WAITING", "VALUE"], rows)

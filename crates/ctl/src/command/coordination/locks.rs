@@ -9,11 +9,11 @@ use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::output::write_out;
 use crate::print::Format;
-use crate::print::attribution::locks;
+use crate::print::attribution::{is_blocker, locks};
 use crate::print::console::{json, with_field};
 use crate::web::Plain;
 use clap::Args;
-use client::pb::quorate::console::v1::{LocksRequest, LocksResponse};
+use client::pb::quorate::console::v1::{LockQueue, LocksRequest, LocksResponse};
 use std::ffi::OsString;
 
 /// Documentation of the command.
@@ -83,6 +83,12 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
         console::print(context, "LocksResponse", &whole, || {
             Ok(locks(&whole.locks, &owners))
         })?;
+    }
+    let is_blocked = |lock: &LockQueue| lock.claims.iter().any(|entry| is_blocker(lock, entry));
+    if whole.locks.iter().any(is_blocked) {
+        print_error!(
+            "A client waits for every older key below NAME/. Give a blocked lock a name that has no other keys below it."
+        );
     }
     attribution::note(&client, is_supported, &owners.missing_members).await;
     console::note(whole.restricted, !whole.cursor.is_empty());

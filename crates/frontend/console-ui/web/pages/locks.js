@@ -80,27 +80,44 @@ function matchingLocks(all) {
   ];
 }
 
-function lock({ name, claims = [], count: total }) {
-  const [holder, ...waiters] = claims;
-  const isElection = claims.some((claim) => claim.value);
-  const more = Number(total) - claims.length;
+// Whether an entry of a queue is another key that the later claims wait for. A claim is named after its lease.
+function isBlocker(name, { key, lease = 0 }) {
+  return atob(key) !== `${atob(name)}/${BigInt.asUintN(64, BigInt(lease)).toString(16)}`;
+}
+
+function lock({ name, claims: entries = [], count: total }) {
+  const claims = entries.filter((item) => !isBlocker(name, item));
+  const holder = claims[0] === entries[0] ? claims[0] : undefined;
+  const isElection = claims.some((item) => item.value);
+  const more = Number(total) - entries.length;
+  const waiting = claims.length + more - (holder ? 1 : 0);
+  const entry = (item) => {
+    if (item === holder) return claim(item, h('span', { class: 'place' }, badge(isElection ? 'Leader' : 'Holder', 'accent')), true);
+    if (!claims.includes(item)) return blocker(item);
+    return claim(item, h('span', { class: 'place' }, claims.indexOf(item) + 1), false);
+  };
   return h(
     'section',
     { class: 'card lock', key: name },
     h('h2', { class: 'mono key' }, bytesText(name, 300)),
-    h(
-      'p',
-      { class: 'muted' },
-      isElection ? 'Election' : 'Lock',
-      waiters.length > 0 && `, ${count(Number(total) - 1)} waiting`,
-    ),
-    h(
-      'ol',
-      { class: 'claims' },
-      holder && claim(holder, h('span', { class: 'place' }, badge(isElection ? 'Leader' : 'Holder', 'accent')), true),
-      waiters.map((waiter, i) => claim(waiter, h('span', { class: 'place' }, i + 2), false)),
-    ),
+    h('p', { class: 'muted' }, isElection ? 'Election' : 'Lock', waiting > 0 && `, ${count(waiting)} waiting`),
+    h('ol', { class: 'claims' }, entries.map(entry)),
     more > 0 && h('p', { class: 'muted small' }, `and ${count(more)} more`),
+  );
+}
+
+// It has no button to remove it, because it may be a setting.
+function blocker({ key }) {
+  return h(
+    'li',
+    { key },
+    h('span', { class: 'place' }, badge('Blocked', 'warning')),
+    h(
+      'span',
+      { class: 'claim' },
+      h('span', {}, 'By the key ', keyLink(key)),
+      h('span', { class: 'muted small' }, 'Clients wait for every older key below the name of their lock.'),
+    ),
   );
 }
 

@@ -139,6 +139,13 @@ impl Version<'_> {
         })
     }
 
+    pub(crate) fn created(&self) -> Result<i64> {
+        Ok(match &self.0 {
+            Form::Stored(version) => version.created()?.0,
+            Form::Received(kv) => kv.create,
+        })
+    }
+
     pub(crate) fn lease(&self) -> Result<i64> {
         Ok(match &self.0 {
             Form::Stored(version) => version.lease()?,

@@ -1,17 +1,20 @@
 //! Finds locks and elections. Their keys are those of Go's `concurrency` package: `NAME/LEASE`, attached to the lease.
+//!
+//! A client waits for every older key below `NAME/`, so other keys there can have a place in the queue too.
 
 use crate::cursor::{self, Cursor};
 use crate::error::Result;
 use crate::execution::budget::{CHECK_STEPS, Held, Host};
 use crate::execution::query::{Query, limit};
 use crate::execution::reader::Reader;
-use crate::execution::source::Leases;
+use crate::execution::source::{Leases, VersionVisitor};
 use crate::ranges::with_prefix;
 use bytes::Bytes;
 use lease::lock::Queue;
 use model::LeaseId;
 use model::pb::quorate::console::v1::{LockClaim, LockQueue, LocksRequest, LocksResponse};
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
 /// Claims per lock in the response.
 const CLAIMS_MAX: usize = 100;
@@ -164,9 +167,49 @@ async fn queue(reader: &Reader<'_>, name: &Bytes, leases: &[LeaseId]) -> Result<
             });
         }
     }
+    let mut count = order.len() as i64;
+    if !claims.is_empty()
+        && let Some(blocker) = blocker(reader, name, &order).await?
+    {
+        count += 1;
+        let position = claims.partition_point(|claim| claim.create_revision <= blocker.create_revision);
+        if position < claims.len() {
+            budget.keep(blocker.key.len())?;
+            claims.insert(position, blocker);
+            claims.truncate(CLAIMS_MAX);
+        }
+    }
     Ok((!claims.is_empty()).then(|| LockQueue {
         name: name.clone(),
         claims,
-        count: order.len() as i64,
+        count,
     }))
+}
+
+/// Returns the oldest key that a claim waits for and that is no claim itself. `order` has the claims, oldest first.
+async fn blocker(reader: &Reader<'_>, name: &Bytes, order: &[(i64, LeaseId)]) -> Result<Option<LockClaim>> {
+    let mut before = order.last().map_or(0, |(created, _)| *created);
+    // The range of the queue, and the key that was found.
+    let _range = reader.budget.hold(4 * name.len())?;
+    let mut held = reader.budget.hold(0)?;
+    let mut oldest = None;
+    let visit: &mut VersionVisitor<'_> = &mut |version| {
+        let created = version.created()?;
+        let first = order.partition_point(|(other, _)| *other < created);
+        // etcd can leave out the lease together with the value, so a claim is recognized by its name.
+        let mut claims = order[first..].iter().take_while(|(other, _)| *other == created);
+        if created < before && !claims.any(|(_, lease)| Queue::name_of(version.key(), *lease) == Some(name)) {
+            before = created;
+            held.shrink(held.bytes());
+            oldest = Some(LockClaim {
+                key: version.copy_key(&mut held)?,
+                lease: version.lease()?,
+                create_revision: created,
+                value: Bytes::new(),
+            });
+        }
+        Ok(ControlFlow::Continue(()))
+    };
+    reader.scan(&Queue::new(name).keys(), visit).await?;
+    Ok(oldest)
 }

@@ -232,6 +232,46 @@ async fn locks_are_listed_with_holders_and_waiters() {
     server.stop().await;
 }
 
+/// Fault: a client that waits for a setting or for another lock is listed as the holder.
+#[tokio::test]
+async fn other_keys_below_a_lock_have_their_place_in_its_queue() {
+    let server = Server::start().await;
+    let (mut leases, mut kv) = (server.lease().await, server.kv().await);
+    for id in 1..=2 {
+        let grant = etcd::LeaseGrantRequest { ttl: 600, id };
+        leases.lease_grant(grant).await.unwrap();
+    }
+    let keys = "a/z a/y a/1  b/eu/1 b/2  c/1 c/x c/2  d/1 d/later  e e0 e/1";
+    for key in keys.split_whitespace() {
+        let put = etcd::PutRequest {
+            key: key.into(),
+            value: "value".into(),
+            lease: key.rsplit('/').next().unwrap().parse().unwrap_or(0),
+            ..Default::default()
+        };
+        kv.put(put).await.unwrap();
+    }
+    let all = server.console().await.locks(LocksRequest::default()).await;
+    let describe = |lock: &LockQueue| {
+        assert_eq!(lock.count, lock.claims.len() as i64);
+        let entries = lock.claims.iter();
+        let entries = entries.map(|entry| format!("{}={}", entry.key.escape_ascii(), entry.value.len()));
+        Vec::from_iter(entries).join(" ")
+    };
+    assert_eq!(
+        Vec::from_iter(all.unwrap().into_inner().locks.iter().map(describe)),
+        [
+            "a/z=0 a/1=5",
+            "b/eu/1=0 b/2=5",
+            "b/eu/1=5",
+            "c/1=5 c/x=0 c/2=5",
+            "d/1=5",
+            "e/1=5"
+        ]
+    );
+    server.stop().await;
+}
+
 /// Fault: an operator sees that a request was slow, but not which keys it read or what it waited for.
 #[tokio::test]
 async fn slow_requests_are_kept_with_their_stages() {

@@ -29,6 +29,11 @@ impl<'a> FoundVersion<'a> {
         Ok(Revision(Fields::parse(self.version.head())?.modified))
     }
 
+    /// Returns the revision at which the key was created.
+    pub fn created(&self) -> Result<Revision> {
+        Ok(Revision(Fields::parse(self.version.head())?.create))
+    }
+
     /// Returns the lease of the key, 0 for none.
     pub fn lease(&self) -> Result<i64> {
         Ok(Fields::parse(self.version.head())?.lease)

@@ -108,6 +108,10 @@ async fn hostile_instances_are_only_text() {
     stream.write_all(request.as_bytes()).unwrap();
     stream.read_to_end(&mut Vec::new()).unwrap();
     let mut client = cluster.client().await;
+    client
+        .put("<img src=key>\u{202e}*/setting", "", None)
+        .await
+        .unwrap();
     let value = format!("<img src=value>{}", "x".repeat(5000));
     for key in ["<img src=key>\u{202e}*/7".as_bytes(), b"\xff/\x00"] {
         let options = PutOptions::new().with_lease(7);
@@ -119,7 +123,17 @@ async fn hostile_instances_are_only_text() {
     let key = "<img src=key>\\u{202e}*";
     for (page, texts) in [
         ("leases", &[key, "<img src=agent>"][..]),
-        ("locks", &[key, "<img src=agent>", "<img src=value>"]),
+        (
+            "locks",
+            &[
+                key,
+                "<img src=agent>",
+                "<img src=value>",
+                "Blocked",
+                "*/setting",
+                "1 waiting",
+            ],
+        ),
         ("load", &[key, "\\xff/"]),
         ("services", &[key, "<img src=agent>", "<img src=value>", "\\xff/"]),
     ] {
