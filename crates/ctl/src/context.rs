@@ -217,7 +217,8 @@ impl Context {
         } else if self.endpoints_given {
             "Check that the server is running and that --endpoints has its address."
         } else {
-            "Start the server, or set its address with --endpoints or the variable ETCDCTL_ENDPOINTS."
+            "Start the server, or set its address with --endpoints or the variable ETCDCTL_ENDPOINTS. With the \
+             production setup, work on the machine that has quorate-setup/clients/root/env, and load that file."
         }
     }
 

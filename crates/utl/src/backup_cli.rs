@@ -86,7 +86,7 @@ pub struct RequestSnapshot {
 pub struct Prune {
     #[command(flatten)]
     pub source: Source,
-    /// Period to keep, counting back from the latest write, such as 48h
+    /// Period to keep, counting back from the latest write, such as 48h or 7d
     #[arg(long, value_name = "DURATION", value_parser = go::parse_duration)]
     pub retention: Option<Duration>,
     /// Prune the entire --timeline, which must have been superseded by a newer one

@@ -6,6 +6,7 @@ use crate::context::Context;
 use crate::exit::Failure;
 use client::Outcome;
 use client::pb::etcdserverpb::StatusRequest;
+use model::Rejection;
 use std::time::Duration;
 
 /// Time limit for asking an endpoint about its state after a timeout.
@@ -55,9 +56,23 @@ pub async fn explain(context: &Context, failure: Failure) -> Failure {
     let Some(message) = failure.message.as_ref().filter(|text| !text.contains('\n')) else {
         return failure;
     };
-    let advice = find(context, message).await;
+    let denial = message.contains(Rejection::PermissionDenied.message());
+    let denial = denial.then(|| missing_permission(context));
+    let advice = find(context, message).await.or(denial.as_deref());
     let message = Some(without_transport_errors(message));
     Failure { message, ..failure }.with_line(advice)
+}
+
+/// Names the user, who often comes from the environment.
+fn missing_permission(context: &Context) -> String {
+    let (who, name) = match context.user() {
+        Some(user) => (format!("The user {user}"), user),
+        None => ("The user of the certificate or token".to_owned(), "NAME"),
+    };
+    format!(
+        "{who} has no permission for these keys or this command. 'quoratectl user get {name}' lists the user's roles, \
+         and 'quoratectl role get ROLE' their keys."
+    )
 }
 
 /// Returns the advice for an error.

@@ -28,7 +28,11 @@ pub enum Error {
     #[error("database is corrupt: {0}")]
     Database(String),
     /// The database does not match the hash of the snapshot.
-    #[error("expected sha256 {}, got {}", decimal(expected), decimal(found))]
+    #[error(
+        "expected sha256 {}, got {}: the snapshot is damaged, so use another copy",
+        decimal(expected),
+        decimal(found)
+    )]
     Hash {
         /// Hash stored after the database.
         expected: [u8; 32],

@@ -60,14 +60,15 @@ fn dispatch(cli: &Cli) -> Result {
         Command::SplitBrain(command) => split_brain::run(command, format()?),
         Command::Version => {
             let (major_minor, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));
-            let name = crate::cli::program_name();
             let own = env!("CARGO_PKG_VERSION");
-            write_out(
-                format!(
-                    "{name} version: {ETCD_VERSION}\nAPI version: {major_minor}\nQuorate version: {own}\n"
-                )
-                .as_bytes(),
-            )
+            // etcdutl's lines come first, as etcdctl's do in quoratectl.
+            let mut text = format!(
+                "etcdutl version: {ETCD_VERSION}\nAPI version: {major_minor}\nQuorate version: {own}\n"
+            );
+            if crate::cli::program_name() == "quorateutl" {
+                text += &format!("quorateutl version: {own}\n");
+            }
+            write_out(text.as_bytes())
         }
         Command::Completion(flags) => completion::run(flags),
     }

@@ -150,6 +150,9 @@ fn hint(word: &str) -> String {
     if FLAGS.iter().any(|flag| flag.name == word) {
         return format!("; did you mean --{word}?");
     }
+    if ["setup", "backup", "restore"].contains(&word) {
+        return format!("; did you mean the command quorateutl {word}?");
+    }
     let commands = COMMANDS.iter().map(|command| command.name);
     match suggest::closest(word, commands) {
         Some(command) => format!("; did you mean the command quorate {command}?"),
@@ -200,6 +203,7 @@ mod tests {
 
     #[test]
     fn invalid_command_lines_are_rejected_with_a_reason() {
+        assert!(error("setup", &[]).ends_with("did you mean the command quorateutl setup?"));
         assert_eq!(error("stray", &[]), "\"stray\" is not a valid flag");
         assert!(error("--config-file /no/such.yaml", &[]).contains("/no/such.yaml"));
         assert!(error("", &[("ETCD_CONFIG_FILE", "/no/such.yaml")]).contains("/no/such.yaml"));

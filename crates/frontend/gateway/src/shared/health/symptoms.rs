@@ -176,11 +176,11 @@ fn link(metrics: &Interval<'_>, to: u64, before: &[Link]) -> Link {
 }
 
 /// Streams and waits for a lock often end with the deadline of their client, and installers repeat a change of members
-/// until the cluster allows it.
+/// until the cluster allows it. A health probe fails during every election, which has findings of its own.
 fn is_short_call(series: &Series<'_>) -> bool {
     series.label("grpc_type") == "unary"
         && series.label("grpc_service") != "etcdserverpb.Cluster"
-        && !["Lock", "Campaign", "Defragment"].contains(&series.label("grpc_method"))
+        && !["Lock", "Campaign", "Defragment", "Check"].contains(&series.label("grpc_method"))
 }
 
 /// Counts for each method, because successful reads would hide failing writes.
@@ -292,6 +292,7 @@ mod tests {
         assert_eq!(read("Put", "OK", 0.3, &[7]), [Kind::BrokenLink]);
         assert_eq!(read("Put", "OK", 0.3, &[]), [Kind::SlowLog]);
         assert_eq!(read("Put", "OK", 0.001, &[]), []);
+        assert_eq!(read("Check", "Unavailable", 0.001, &[]), []);
         assert_eq!(read("Range", "Canceled", 0.001, &[]), []);
         assert_eq!(read("Put", "Canceled", 0.001, &[]), [Kind::FailedRequests]);
     }
