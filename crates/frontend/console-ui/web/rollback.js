@@ -142,17 +142,26 @@ export function leaseNote(leased) {
 }
 
 /**
+ * Returns the revision of the last change that a rollback does not skip.
  * @param {string} prefix
  * @param {AbortSignal} signal
  * @returns {Promise<string>}
  */
 async function lastChange(prefix, signal) {
   let revision = '';
-  const request = { key: prefix, prefix: true, limit: 1, keys_only: true };
-  await api.stream('console/history', request, signal, (/** @type {Part} */ part) => {
-    revision ||= part.changes?.[0]?.event.kv.mod_revision ?? '';
-  });
-  if (!revision) throw new Error(`The history has no changes under this prefix. ${OTHER_SOURCES}`);
+  let cursor = '';
+  let limit = 1;
+  /** @param {Part} part */
+  const receive = (part) => {
+    const found = part.changes?.find(({ event }) => !event.kv.lease && !event.prev_kv?.lease);
+    revision ||= found?.event.kv.mod_revision ?? '';
+    cursor = part.cursor ?? '';
+  };
+  do {
+    await api.stream('console/history', { key: prefix, prefix: true, limit, cursor, keys_only: true }, signal, receive);
+    limit = Math.min(10 * limit, KEYS_MAX);
+  } while (!revision && cursor);
+  if (!revision) throw new Error(`The history has no changes under this prefix that can be undone. ${OTHER_SOURCES}`);
   return revision;
 }
 

@@ -278,6 +278,7 @@ async fn the_console_rolls_back_restores_and_imports() {
         it.check("export app/ -o app.json", 0, "");
         it.check("compaction 4", 0, "");
         it.check("del --prefix app/", 0, "3");
+        it.check("lock app/later true", 0, "");
 
         let local = format!("{}#/keys/app/*", console.url);
         tab.open(&if has_service {
@@ -298,14 +299,14 @@ async fn the_console_rolls_back_restores_and_imports() {
         tab.click(".change .revision", "5").await;
         tab.click("button", "app/…").await;
         tab.click("dialog button", "Roll back 2 keys").await;
-        tab.wait_for_text("roll back to revision 6").await;
+        tab.wait_for_text("roll back to revision 8").await;
         assert_eq!(it.keys().await, good);
         tab.click("dialog button", "Close").await;
         tab.click("button", "Compare revisions").await;
-        tab.fill(".inline-form input[required]", "6").await;
+        tab.fill(".inline-form input[required]", "8").await;
         tab.click("button", "Roll back…").await;
         tab.click("dialog button", "Roll back 2 keys").await;
-        tab.wait_for_text("roll back to revision 7").await;
+        tab.wait_for_text("roll back to revision 9").await;
         assert_eq!(it.ctl.ok(&["get", "--prefix", "app/"]), "app/a\ntheirs\n");
         tab.click("dialog button", "Close").await;
 
