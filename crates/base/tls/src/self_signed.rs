@@ -1,17 +1,11 @@
 //! Self-signed certificates for `--auto-tls`, which provide encryption without authentication.
 
 use crate::{Certificate, Error, KeyPairPaths, Options};
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose,
-    SanType,
-};
 use std::fs::{DirBuilder, OpenOptions, Permissions};
 use std::io::Write;
-use std::net::IpAddr;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use time::OffsetDateTime;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Certificates become valid this long before their creation, because clocks differ.
@@ -75,7 +69,20 @@ fn generate(
     Ok(())
 }
 
+#[cfg(not(feature = "self-signed"))]
+fn sign(_: &[String], _: SystemTime, _: SystemTime) -> Result<(String, String), &'static str> {
+    Err("generating a certificate needs the Cargo feature self-signed")
+}
+
+#[cfg(feature = "self-signed")]
 fn sign(hosts: &[String], from: SystemTime, until: SystemTime) -> Result<(String, String), rcgen::Error> {
+    use rcgen::{
+        BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose,
+        SanType,
+    };
+    use std::net::IpAddr;
+    use time::OffsetDateTime;
+
     let mut params = CertificateParams::default();
     params.distinguished_name = rcgen::DistinguishedName::new();
     params

@@ -3,7 +3,8 @@
 //! Unlike in the RFC, and as in Go, the validity period and most constraints of the trusted CA apply too.
 
 use crate::certificate::policies;
-use crate::{Certificate, Date};
+use crate::keys::rare;
+use crate::{Certificate, Date, Hash, Scheme};
 
 /// Limit of the candidates that a search tries. The other side chooses them, and each costs a signature check.
 const CANDIDATES_MAX: usize = 100;
@@ -185,6 +186,10 @@ impl<'a> Search<'a> {
         let key = issuer.public_key();
         key.check_usable()
             .map_err(|error| unknown(format!("CA {:?}: {error}", issuer.subject())))?;
+        if scheme == Scheme::Ecdsa(Hash::Sha512) {
+            rare::check_available("ECDSA with SHA-512")
+                .map_err(|error| unknown(format!("certificate {:?}: {error}", child.subject())))?;
+        }
         if !key.verify(scheme, &child.signed, &child.signature) {
             return Err(VerifyError::BadSignature);
         }

@@ -2,10 +2,10 @@
 
 use crate::der::Reader;
 use std::fmt;
-use time::{Month, OffsetDateTime};
 
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
+const DAY: i64 = 24 * 3600;
 
 /// Seconds since 1970. Displayed as in RFC 3339.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -27,11 +27,22 @@ impl Date {
             (GENERALIZED_TIME, all) => all.try_into().ok()?,
             _ => return None,
         };
-        let year = i32::from(century) * 100 + i32::from(year);
-        let date = time::Date::from_calendar_date(year, Month::try_from(month).ok()?, day).ok()?;
-        let local = date.with_hms(hour, minute, second).ok()?;
-        Some(Date(local.assume_utc().unix_timestamp() - offset(zone)?))
+        let year = i64::from(century) * 100 + i64::from(year);
+        let [month, day, hour, minute, second] = [month, day, hour, minute, second].map(i64::from);
+        let days = first_day(year, month) + day - 1;
+        let is_date = (1..=12).contains(&month) && day > 0 && days < first_day(year, month + 1);
+        let local = days * DAY + (hour * 60 + minute) * 60 + second;
+        (is_date && hour < 24 && minute < 60 && second < 60).then_some(Date(local - offset(zone)?))
     }
+}
+
+/// Returns the days from 1970 to the start of a month. Month 13 is the next January. The crate time would add five
+/// dependencies to each client for this.
+fn first_day(year: i64, month: i64) -> i64 {
+    // Years that start in March have their leap day at the end, and 153 days in every five months.
+    let (year, month) = (year + (month - 3).div_euclid(12), (month - 3).rem_euclid(12));
+    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
+    year * 365 + leap_days + (153 * month + 2) / 5 - 719_468
 }
 
 /// Splits digits into numbers of two.
@@ -60,17 +71,53 @@ fn offset(zone: &[u8]) -> Option<i64> {
 
 impl fmt::Display for Date {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Ok(date) = OffsetDateTime::from_unix_timestamp(self.0) else {
+        let (days, seconds) = (self.0.div_euclid(DAY), self.0.rem_euclid(DAY));
+        if !(first_day(0, 1)..first_day(10_000, 1)).contains(&days) {
             return write!(f, "{} seconds after 1970", self.0);
-        };
-        let (hour, minute, second) = date.to_hms();
-        write!(f, "{}T{hour:02}:{minute:02}:{second:02}Z", date.date())
+        }
+        let estimate = 1970 + days * 400 / 146_097;
+        let months = (estimate - 2..=estimate + 1).flat_map(|year| (1..=12).map(move |month| (year, month)));
+        let (year, month) = months
+            .take_while(|(year, month)| first_day(*year, *month) <= days)
+            .last()
+            .ok_or(fmt::Error)?;
+        let day = days - first_day(year, month) + 1;
+        let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+        write!(
+            f,
+            "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z"
+        )
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_calendar_agrees_with_the_crate_time() {
+        for year in (0..10_000)
+            .step_by(97)
+            .chain([1900, 1969, 1970, 2000, 2024, 2100, 9999])
+        {
+            for (month, day) in (0..=13).flat_map(|month| [0, 1, 28, 29, 30, 31, 32].map(|day| (month, day)))
+            {
+                let text = format!("{year:04}{month:02}{day:02}235907Z");
+                let der = [&[GENERALIZED_TIME, 15], text.as_bytes()].concat();
+                let date = time::Month::try_from(month)
+                    .and_then(|month| time::Date::from_calendar_date(year, month, day));
+                let expected = date.ok().map(|date| {
+                    let seconds = date.with_hms(23, 59, 7).unwrap().assume_utc().unix_timestamp();
+                    (seconds, format!("{date}T23:59:07Z"))
+                });
+                assert_eq!(
+                    Date::read(&mut Reader(&der)).map(|date| (date.0, date.to_string())),
+                    expected,
+                    "{text}"
+                );
+            }
+        }
+    }
 
     #[test]
     fn dates_are_read_as_in_go() {
@@ -81,6 +128,8 @@ mod tests {
             (UTC_TIME, "240101000000+0130", Some("2023-12-31T22:30:00Z")),
             (GENERALIZED_TIME, "99991231235959Z", Some("9999-12-31T23:59:59Z")),
             (UTC_TIME, "230229000000Z", None),
+            (UTC_TIME, "230228240000Z", None),
+            (UTC_TIME, "230228000060Z", None),
             (UTC_TIME, "240101000000+0000", None),
             (UTC_TIME, "240101000000", None),
             (GENERALIZED_TIME, "202401010000Z", None),

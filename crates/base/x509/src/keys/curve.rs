@@ -1,9 +1,7 @@
-//! The elliptic curves of ECDSA, and the RustCrypto library of each.
+//! The elliptic curves of ECDSA.
 
 use crate::Error;
-use crate::der::{self, Reader};
-use p521::ecdsa::signature::hazmat::PrehashVerifier;
-use p521::elliptic_curve::sec1::ToEncodedPoint;
+use crate::der::{self, INTEGER, Reader, SEQUENCE};
 
 /// A curve that Go supports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -16,30 +14,6 @@ pub enum Curve {
     P384,
     /// P-521.
     P521,
-}
-
-/// Evaluates an expression in which `$library` is the crate for a curve.
-macro_rules! with_library {
-    ($curve:expr, $library:ident => $body:expr) => {
-        match $curve {
-            Curve::P224 => {
-                use p224 as $library;
-                $body
-            }
-            Curve::P256 => {
-                use p256 as $library;
-                $body
-            }
-            Curve::P384 => {
-                use p384 as $library;
-                $body
-            }
-            Curve::P521 => {
-                use p521 as $library;
-                $body
-            }
-        }
-    };
 }
 
 impl Curve {
@@ -60,43 +34,67 @@ impl Curve {
         }
     }
 
+    /// Returns the size of a coordinate.
+    pub(crate) fn bytes(self) -> usize {
+        match self {
+            Curve::P224 => 28,
+            Curve::P256 => 32,
+            Curve::P384 => 48,
+            Curve::P521 => 66,
+        }
+    }
+
     /// Returns a number with as many bytes as a coordinate, or `None` if it is too large.
     pub(crate) fn pad(self, number: &[u8]) -> Option<Vec<u8>> {
-        let size = with_library!(self, library => library::FieldBytes::default().len());
         let number = der::without_leading_zeros(number);
-        Some([&vec![0; size.checked_sub(number.len())?], number].concat())
-    }
-
-    /// Returns whether a point is uncompressed and on the curve.
-    pub(crate) fn contains(self, point: &[u8]) -> bool {
-        point.starts_with(&[4])
-            && with_library!(self, library => library::PublicKey::from_sec1_bytes(point).is_ok())
-    }
-
-    /// Returns the uncompressed public point for a padded secret.
-    pub(crate) fn public_point(self, secret: &[u8]) -> Option<Vec<u8>> {
-        with_library!(self, library => {
-            let public = library::SecretKey::from_slice(secret).ok()?.public_key();
-            Some(public.to_encoded_point(false).as_bytes().to_vec())
-        })
+        Some([&vec![0; self.bytes().checked_sub(number.len())?], number].concat())
     }
 
     /// Converts a signature of fixed size to DER.
     pub(crate) fn signature_to_der(self, fixed: &[u8]) -> Option<Vec<u8>> {
-        with_library!(self, library => {
-            Some(library::ecdsa::Signature::from_slice(fixed).ok()?.to_der().as_bytes().to_vec())
-        })
+        let encode = |tag: u8, content: &[u8]| {
+            let length = u8::try_from(content.len()).ok()?;
+            let long_form: &[u8] = if length < 0x80 { &[] } else { &[0x81] };
+            Some([&[tag], long_form, &[length], content].concat())
+        };
+        let integer = |number: &[u8]| {
+            let number = der::without_leading_zeros(number);
+            let sign: &[u8] = if *number.first()? < 0x80 { &[] } else { &[0] };
+            encode(INTEGER, &[sign, number].concat())
+        };
+        let (r, s) = fixed
+            .split_at_checked(self.bytes())
+            .filter(|(r, s)| r.len() == s.len())?;
+        encode(SEQUENCE, &[integer(r)?, integer(s)?].concat())
     }
+}
 
-    /// Verifies a signature in DER.
-    pub(crate) fn verify(self, point: &[u8], hash: &[u8], signature: &[u8]) -> Option<()> {
-        // The libraries shorten long hashes, but reject those below half the size of a coordinate.
-        let padded = self.pad(hash).filter(|padded| padded.len() > hash.len());
-        let hash = padded.as_deref().unwrap_or(hash);
-        with_library!(self, library => {
-            let signature = library::ecdsa::Signature::from_der(signature).ok()?;
-            let key = library::ecdsa::VerifyingKey::from_sec1_bytes(point).ok()?;
-            key.verify_prehash(hash, &signature).ok()
-        })
+#[cfg(all(test, feature = "all-keys"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn signatures_are_encoded_as_by_rustcrypto() {
+        for (zeros, byte) in [
+            (0, 0x7f),
+            (0, 0x80),
+            (1, 0x7f),
+            (1, 0xfe),
+            (20, 0x80),
+            (31, 1),
+            (32, 0),
+        ] {
+            let number = [vec![0; zeros], vec![byte; 32 - zeros]].concat();
+            let fixed = [&number[..], &[0x81; 32]].concat();
+            let expected = p256::ecdsa::Signature::from_slice(&fixed).ok();
+            let expected = expected.map(|signature| signature.to_der().as_bytes().to_vec());
+            assert_eq!(Curve::P256.signature_to_der(&fixed), expected);
+        }
+        let long = p521::ecdsa::Signature::from_slice(&[1; 132]).unwrap();
+        assert_eq!(
+            Curve::P521.signature_to_der(&[1; 132]).unwrap(),
+            long.to_der().as_bytes()
+        );
+        assert_eq!(Curve::P256.signature_to_der(&[1; 65]), None);
     }
 }

@@ -3,12 +3,10 @@
 use super::library::signature::{self as algorithms, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair};
 use super::library::{SystemRandom, ecdsa_key_pair, rsa_signature_len};
 use super::public_key::{EC, Public, RSA, unsupported_algorithm};
+use super::rare;
 use super::scheme::ED25519;
 use crate::der::{self, INTEGER, OCTET_STRING, Reader, SEQUENCE, constructed};
 use crate::{Curve, Error, Hash, KeyType, PublicKey, Scheme};
-use p521::ecdsa::signature::Signer as _;
-use rsa::BoxedUint;
-use rsa::sha2::{Sha256, Sha384, Sha512};
 
 /// A private key with its public key.
 pub struct PrivateKey {
@@ -19,11 +17,10 @@ pub struct PrivateKey {
 enum Signer {
     /// ring is faster, but takes only 2048, 3072 or 4096 bits, two primes, and exponents from 65537. AWS-LC takes more.
     UsualRsa(Box<RsaKeyPair>),
-    AnyRsa(Box<rsa::PrivateKey>),
     /// P-256 or P-384.
     Ecdsa(Box<EcdsaKeyPair>),
-    P521(Box<p521::ecdsa::SigningKey>),
     Ed25519(Ed25519KeyPair),
+    Rare(rare::Signer),
 }
 
 impl PrivateKey {
@@ -73,10 +70,9 @@ impl PrivateKey {
         }
         let signature = match &self.signer {
             Signer::UsualRsa(pair) => sign_usual_rsa(pair, scheme, message)?,
-            Signer::AnyRsa(key) => sign_any_rsa(key, scheme, message)?,
             Signer::Ecdsa(pair) => pair.sign(&SystemRandom::new(), message).ok()?.as_ref().to_vec(),
-            Signer::P521(key) => p521::ecdsa::Signature::to_vec(&key.try_sign(message).ok()?),
             Signer::Ed25519(pair) => pair.sign(message).as_ref().to_vec(),
+            Signer::Rare(key) => key.sign(scheme, message)?,
         };
         match (self.public.key_type(), scheme) {
             (KeyType::Ecdsa(curve), Scheme::Ecdsa(_)) => curve.signature_to_der(&signature),
@@ -111,31 +107,12 @@ fn pkcs1(der: &[u8]) -> Result<PrivateKey, Error> {
     let signer = match RsaKeyPair::from_der(der) {
         Ok(pair) => Signer::UsualRsa(Box::new(pair)),
         Err(_) => {
-            let key =
-                any_rsa(fields).ok_or_else(|| Error::new("the numbers of the RSA key are inconsistent"))?;
-            Signer::AnyRsa(Box::new(key))
+            rare::check_available("an RSA key of this size or form")?;
+            let inconsistent = || Error::new("the numbers of the RSA key are inconsistent");
+            Signer::Rare(rare::Signer::rsa(fields).ok_or_else(inconsistent)?)
         }
     };
     Ok(PrivateKey { signer, public })
-}
-
-fn any_rsa(mut fields: Reader<'_>) -> Option<rsa::PrivateKey> {
-    let number = |fields: &mut Reader<'_>| fields.positive().map(BoxedUint::from_be_slice_vartime);
-    let [modulus, public, private, p, q] = [(); 5].map(|()| number(&mut fields));
-    let mut primes = vec![p?, q?];
-    // The library computes the three values for the Chinese remainder theorem itself.
-    for _ in 0..3 {
-        fields.optional(INTEGER, Reader::take)?;
-    }
-    if let Some(others) = fields.optional(SEQUENCE, Reader::enter)? {
-        primes.extend(others.all(|other| number(&mut other.enter(SEQUENCE)?))?);
-    }
-    let parts = (modulus?, public?, private?, primes);
-    // Primes of different lengths make signing slower, so they are the second choice.
-    let (modulus, public, private, primes) = parts.clone();
-    rsa::PrivateKey::from_components(modulus, public, private, primes)
-        .or_else(|_| rsa::PrivateKey::from_components_with_wide_primes(parts.0, parts.1, parts.2, parts.3))
-        .ok()
 }
 
 /// Parses an ECPrivateKey (RFC 5915). `parameters` are those of the PKCS #8 structure around it, if any.
@@ -163,9 +140,12 @@ fn sec1(der: &[u8], parameters: &[u8]) -> Result<PrivateKey, Error> {
         .enter(constructed(1))
         .and_then(|mut field| field.aligned_bits());
     let given = given.filter(|_| curve != Curve::P521);
-    given
+    if let Some(key) = given.and_then(|point| ecdsa(curve, &secret, point)) {
+        return Ok(key);
+    }
+    rare::check_available("P-521, or a key file that lacks its public key,")?;
+    rare::public_point(curve, &secret)
         .and_then(|point| ecdsa(curve, &secret, point))
-        .or_else(|| ecdsa(curve, &secret, curve.public_point(&secret)?))
         .ok_or_else(malformed)
 }
 
@@ -180,7 +160,7 @@ fn ecdsa(curve: Curve, secret: &[u8], point: Vec<u8>) -> Option<PrivateKey> {
         Curve::P224 => return None,
         Curve::P256 => usual(&algorithms::ECDSA_P256_SHA256_FIXED_SIGNING)?,
         Curve::P384 => usual(&algorithms::ECDSA_P384_SHA384_FIXED_SIGNING)?,
-        Curve::P521 => Signer::P521(Box::new(p521::ecdsa::SigningKey::from_slice(secret).ok()?)),
+        Curve::P521 => Signer::Rare(rare::Signer::p521(secret)?),
     };
     let public = PublicKey(Public::Ecdsa(curve, point));
     Some(PrivateKey { signer, public })
@@ -209,17 +189,4 @@ fn sign_usual_rsa(pair: &RsaKeyPair, scheme: Scheme, message: &[u8]) -> Option<V
     pair.sign(encoding, &SystemRandom::new(), message, &mut signature)
         .ok()?;
     Some(signature)
-}
-
-/// Signs with blinding, which the library's feature `getrandom` turns on.
-fn sign_any_rsa(key: &rsa::PrivateKey, scheme: Scheme, message: &[u8]) -> Option<Vec<u8>> {
-    match scheme {
-        Scheme::RsaPkcs1(Hash::Sha256) => key.pkcs1v15_sign::<Sha256>(message).ok(),
-        Scheme::RsaPkcs1(Hash::Sha384) => key.pkcs1v15_sign::<Sha384>(message).ok(),
-        Scheme::RsaPkcs1(Hash::Sha512) => key.pkcs1v15_sign::<Sha512>(message).ok(),
-        Scheme::RsaPss(Hash::Sha256) => key.pss_sign::<Sha256>(message).ok(),
-        Scheme::RsaPss(Hash::Sha384) => key.pss_sign::<Sha384>(message).ok(),
-        Scheme::RsaPss(Hash::Sha512) => key.pss_sign::<Sha512>(message).ok(),
-        _ => None,
-    }
 }

@@ -1,17 +1,16 @@
 //! Public keys, and the verification of signatures.
 
 use super::library::signature::{self as algorithms, RsaPublicKeyComponents, UnparsedPublicKey};
+use super::rare;
 use super::scheme::ED25519;
 use crate::der::{self, INTEGER, NULL, Reader, SEQUENCE};
 use crate::{Curve, Error, Hash, Scheme};
-use rsa::BoxedUint;
-use rsa::sha2::{Sha256, Sha384, Sha512};
 
 pub(crate) const RSA: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01";
 pub(crate) const EC: &[u8] = b"\x2a\x86\x48\xce\x3d\x02\x01";
 
 /// Go neither signs nor verifies with shorter keys.
-const RSA_BITS_MIN: usize = 1024;
+pub(super) const RSA_BITS_MIN: usize = 1024;
 
 /// The algorithm and size of a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,7 +53,7 @@ impl PublicKey {
             RSA if algorithm.parameters == NULL => PublicKey::from_pkcs1(&bytes),
             RSA => Err(Error::new("RSA key missing NULL parameters")),
             EC => match Curve::named(algorithm.parameters)? {
-                curve if curve.contains(&bytes) => Ok(PublicKey(Public::Ecdsa(curve, bytes))),
+                curve if rare::contains(curve, &bytes) => Ok(PublicKey(Public::Ecdsa(curve, bytes))),
                 _ => Err(Error::new(
                     "the public key is compressed, or not a point of its curve",
                 )),
@@ -106,6 +105,9 @@ impl PublicKey {
                 )))
             }
             (Public::Unsupported(algorithm), _) => Err(unsupported_algorithm(algorithm)),
+            (_, KeyType::Ecdsa(Curve::P224 | Curve::P521) | KeyType::Rsa(..2048 | 8193..)) => {
+                rare::check_available("the curve or the size of this key")
+            }
             _ => Ok(()),
         }
     }
@@ -124,7 +126,7 @@ impl PublicKey {
                 };
                 match self.key_type() {
                     KeyType::Rsa(2048..=8192) => verify_usual_rsa(key, scheme, message, signature),
-                    _ => verify_any_rsa(key, scheme, message, signature).is_some(),
+                    _ => rare::verify_rsa(key, scheme, message, signature).is_some(),
                 }
             }
             (Public::Ecdsa(curve, point), Scheme::Ecdsa(hash)) => {
@@ -134,8 +136,7 @@ impl PublicKey {
                     (Curve::P384, Hash::Sha256) => &algorithms::ECDSA_P384_SHA256_ASN1,
                     (Curve::P384, Hash::Sha384) => &algorithms::ECDSA_P384_SHA384_ASN1,
                     _ => {
-                        return curve
-                            .verify(point, hash.of(message).as_ref(), signature)
+                        return rare::verify_ecdsa(*curve, point, hash.of(message).as_ref(), signature)
                             .is_some();
                     }
                 };
@@ -178,27 +179,4 @@ fn verify_usual_rsa(
         _ => return false,
     };
     key.verify(parameters, message, signature).is_ok()
-}
-
-fn verify_any_rsa(
-    key: RsaPublicKeyComponents<&[u8]>,
-    scheme: Scheme,
-    message: &[u8],
-    signature: &[u8],
-) -> Option<()> {
-    if signature.len() != key.n.len() {
-        return None;
-    }
-    let [modulus, exponent] = [key.n, key.e].map(BoxedUint::from_be_slice_vartime);
-    // TLS limits the keys that the other side sends. A longer key is that of a trusted CA.
-    let key = rsa::PublicKey::new_with_size_limits(modulus, exponent, RSA_BITS_MIN..=key.n.len() * 8).ok()?;
-    match scheme {
-        Scheme::RsaPkcs1(Hash::Sha256) => key.pkcs1v15_verify::<Sha256>(message, signature).ok(),
-        Scheme::RsaPkcs1(Hash::Sha384) => key.pkcs1v15_verify::<Sha384>(message, signature).ok(),
-        Scheme::RsaPkcs1(Hash::Sha512) => key.pkcs1v15_verify::<Sha512>(message, signature).ok(),
-        Scheme::RsaPss(Hash::Sha256) => key.pss_verify::<Sha256>(message, signature).ok(),
-        Scheme::RsaPss(Hash::Sha384) => key.pss_verify::<Sha384>(message, signature).ok(),
-        Scheme::RsaPss(Hash::Sha512) => key.pss_verify::<Sha512>(message, signature).ok(),
-        _ => None,
-    }
 }

@@ -11,7 +11,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("support", &[]),
     ("distributed-tracing", &[]),
     ("otlp", &["distributed-tracing", "support", "tls"]),
-    ("shared-features", &[]),
+    ("shared-features", &["tls", "x509"]),
     ("rocksdb-toolchain", &[]),
     ("net", &[]),
     ("model", &[]),
