@@ -1,8 +1,11 @@
 //! Settings as a Rust type.
 
 mod deserializer;
+mod problem;
+mod scalar;
 #[cfg(test)]
 mod tests;
+mod tree;
 
 use crate::keys::bytes;
 use crate::updates::{feed, latest};
@@ -25,7 +28,9 @@ pub struct Config<T> {
 impl Client {
     /// Reads settings into a type, and follows their changes.
     ///
-    /// If `name` ends with a slash, each key below it is a field. Otherwise, it is one key with a JSON or YAML document.
+    /// If `name` ends with a slash, each key below it is a field. Otherwise, it is one key with a document, which is
+    /// read as by `quoratectl import`: JSON, also with comments, or YAML, also with merge keys. A key that ends in `.toml`,
+    /// `.properties` or `.env` can have that format too.
     ///
     /// | key below `config/shop/` | value | field |
     /// | --- | --- | --- |
@@ -37,11 +42,12 @@ impl Client {
     ///
     /// If a setting is missing or invalid now, the call fails with [`Error::InvalidSetting`], which names its key. If
     /// that happens later, the last valid settings stay, and the error is logged and reported. For rules of your own, use
-    /// serde's `try_from` attribute.
+    /// serde's `try_from` attribute. Errors never show a value, which may be a password, so values are removed from your
+    /// own messages too.
     ///
     /// With serde's `flatten`, `tag` and `untagged`, the type of a field isn't known while its key is read. `8080` and
     /// `true` then can't be strings, and `0.50` can't be a number. Store such settings as a document, as well as maps
-    /// whose names contain a slash.
+    /// whose names contain a slash, and empty lists or structs that must not become `None`.
     pub async fn config<T: DeserializeOwned + Send + Sync + 'static>(&self, name: &str) -> Result<Config<T>> {
         let range = match name.ends_with('/') {
             true => KeyRange::prefix(bytes(name)),

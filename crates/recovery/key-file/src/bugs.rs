@@ -1,13 +1,13 @@
 //! Seeded bugs.
 
 seeded_bugs::declare! {
-    /// Bugs that the model of nested documents must find.
-    pub enum FileBug {
-        /// The first of several merged mappings does not win.
-        LastMergeWins,
-        /// An alias stands for the first node with its name, not the latest.
-        FirstAnchorWins,
-        /// A table below a list of tables belongs to the first element, not the latest.
-        FirstElementWins,
+    /// Bugs that the models of doubtful files must find.
+    pub enum GuessBug {
+        /// A file that is also YAML gets other values without a warning.
+        OtherReadingIsSilent,
+        /// A doubtful file may delete keys.
+        DoubtAllowsDeletion,
+        /// A doubtful file is refused although it deletes nothing.
+        DoubtRefusesWrites,
     }
 }

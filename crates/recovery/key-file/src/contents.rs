@@ -1,10 +1,14 @@
-//! Collects the entries of a file, and rejects a file that is incomplete or ambiguous.
+//! Collects the entries of a file, and rejects a file that is incomplete or invalid.
 
-use crate::format::Format;
+use crate::doubts::{Doubts, Prevents};
+use crate::download::Outline;
 use crate::options::{Nesting, Options};
 use crate::syntax::{END, KEYS, PREFIX};
+use crate::{joints, yaml};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
+use document::yaml::{Event, Source};
+use document::{Concern, Format, Leaf, Path, Sink, State};
 use model::KeyRange;
 use restore_prefix::{Kv, Sorted, Sorter, new_kv, quote};
 use serde_json::Value;
@@ -19,15 +23,6 @@ pub(super) const NOT_CONSUL: &str = "a list is not a set of keys, unless it come
 /// The other fields of a response. In a plain file, they are ordinary names.
 const RESPONSE_FIELDS: [&str; 3] = ["header", "count", "more"];
 
-/// The names in the error responses of HTTP APIs, which a failed download leaves in a file.
-const ERROR_FIELDS: [&str; 6] = [
-    "error",
-    "errors",
-    "message",
-    "code",
-    "status",
-    "documentation_url",
-];
 /// The flags with which Consul marks locks and semaphores.
 const CONSUL_LOCKS: [u64; 2] = [0x2ddc_cbc0_58a5_0c18, 0xe0f6_9a2b_aa41_4de0];
 
@@ -38,8 +33,11 @@ const LONG_BYTES: usize = 1 << 10;
 pub struct Contents {
     /// All keys begin with it.
     pub prefix: Bytes,
-    /// What the user should know about the way in which the file was read.
-    pub notes: Vec<String>,
+    notes: Vec<String>,
+    pub(crate) doubts: Doubts,
+    /// Whether some lines suggest a slip or another format.
+    pub(crate) has_strange_lines: bool,
+    pub(crate) has_json_comments: bool,
     /// The range from the first to the last key; `None` without keys.
     span: Option<KeyRange>,
     /// The create revision of each is its line.
@@ -53,6 +51,26 @@ impl Contents {
         self.names
             .latest()
             .map(|kv| kv.map(|kv| new_kv(&self.key(&kv), &kv.value, kv.lease)))
+    }
+
+    /// Returns what the user should know about the way in which the file was read, with the warnings first.
+    pub fn notes(&self) -> Vec<String> {
+        self.doubts.warnings().chain(self.notes.iter().cloned()).collect()
+    }
+
+    /// Fails if the file is too doubtful for an import that deletes keys. `kept` counts its keys that already exist.
+    pub fn check_deletions(&self, deleted: usize, kept: usize) -> std::result::Result<(), String> {
+        self.doubts.check_deletions(deleted, kept)
+    }
+
+    pub(crate) fn has_same_keys(&self, other: &Contents) -> Result<bool> {
+        let mut others = other.keys();
+        for kv in self.keys() {
+            if others.next().transpose()?.map(|kv| kv.encoded) != Some(kv?.encoded) {
+                return Ok(false);
+            }
+        }
+        Ok(others.next().is_none())
     }
 
     /// Returns the keys that an import has to compare.
@@ -81,7 +99,7 @@ impl Contents {
 
     /// Checks the keys, and finds their span.
     fn check(mut self, may_repeat: bool, checks_joints: bool) -> Result<Contents> {
-        let (mut first, mut last, mut repeated) = (None, (Bytes::new(), 0), None);
+        let (mut first, mut last, mut repeated, mut slip) = (None, (Bytes::new(), 0), None, None);
         for kv in self.names.iter() {
             let kv = kv?;
             let (key, line) = (self.key(&kv), kv.create);
@@ -105,53 +123,30 @@ impl Contents {
                     quote(&key)
                 )));
             }
-            if checks_joints {
-                check_joint(&self.prefix, &kv.key)?;
+            if checks_joints && slip.is_none() {
+                slip = joints::slip(&self.prefix, &kv.key);
             }
             first.get_or_insert_with(|| key.clone());
             last = (key, line);
         }
         self.notes.extend(repeated);
+        if let Some(slip) = slip {
+            self.doubts.add(Prevents::AnyDeletion, slip);
+        }
         self.span = first.map(|first| KeyRange::Interval(first, [&last.0[..], &[0]].concat().into()));
         Ok(self)
     }
 }
 
-fn ends_in_word(prefix: &[u8]) -> bool {
-    prefix
-        .last()
-        .is_some_and(|byte| !byte.is_ascii_punctuation() && !byte.is_ascii_control())
-}
-
-/// Refuses a prefix that runs into a name, or that doubles its slash.
-fn check_joint(prefix: &[u8], name: &[u8]) -> Result<()> {
-    let meant = match (prefix, name) {
-        ([rest @ .., b'/'], _)
-            if name.starts_with(b"/") || (rest.ends_with(b"/") && !rest.ends_with(b":/")) =>
-        {
-            rest.to_vec()
-        }
-        (_, [first, ..]) if ends_in_word(prefix) && ends_in_word(&[*first]) => [prefix, b"/"].concat(),
-        _ => return Ok(()),
-    };
-    Err(Error::other(format!(
-        "the prefix {} would create keys such as {}. You probably mean {}. If not, add --exact-prefix",
-        quote(prefix),
-        quote(&[prefix, name].concat()),
-        quote(&meant)
-    )))
-}
-
 /// Receives the parts of a file in any order. Only its end shows which kind of file it is.
 pub(super) struct Builder<'a> {
     pub(super) options: &'a Options,
-    /// The line of the current entry, or of an error.
-    pub(super) line: u64,
-    /// The number of documents in the file.
-    pub(super) documents: u32,
-    /// Entries at the top level, and the first few of their names.
+    pub(super) state: State,
+    /// Entries at the top level, and the first of their names.
     plain: Sorter,
-    first_names: Vec<Vec<u8>>,
+    first_name: Option<Vec<u8>>,
+    pub(super) outline: Outline,
+    pub(super) has_json_comments: bool,
     /// Entries of an export or a response.
     listed: Sorter,
     listed_count: u64,
@@ -165,14 +160,43 @@ pub(super) struct Builder<'a> {
     progress: &'a mut dyn FnMut(),
 }
 
+impl Sink for Builder<'_> {
+    fn state(&mut self) -> &mut State {
+        &mut self.state
+    }
+
+    fn leaf(&mut self, path: &Path, value: &[u8], leaf: Leaf) -> Result<()> {
+        let name = path.name();
+        // Those of a response are short, and are parsed as a whole.
+        if let Some(field) = RESPONSE_FIELDS
+            .into_iter()
+            .find(|field| field.as_bytes() == name && value.len() < 1024)
+        {
+            self.fields.insert(field, value.to_vec());
+        }
+        if self.options.nesting == Nesting::Flatten && matches!(value, b"null" | b"~") {
+            self.note(
+                "The values null and ~ are stored as that text. To leave a setting out, remove its line.",
+            );
+        }
+        self.outline.add(name, value, leaf);
+        self.add_plain(name, value, 0)
+    }
+
+    fn intercept(&mut self, name: &[u8], value: Event, next: &mut Source<'_>) -> Result<Option<Event>> {
+        yaml::field(name, value, next, self)
+    }
+}
+
 impl<'a> Builder<'a> {
     pub(super) fn new(options: &'a Options, progress: &'a mut dyn FnMut()) -> Self {
         Builder {
             options,
-            line: 1,
-            documents: 1,
+            state: State::new(options.for_readers()),
             plain: Sorter::with_files(options.temp_files.clone()),
-            first_names: Vec::new(),
+            first_name: None,
+            outline: Outline::default(),
+            has_json_comments: false,
             listed: Sorter::with_files(options.temp_files.clone()),
             listed_count: 0,
             long_names: HashSet::new(),
@@ -194,13 +218,13 @@ impl<'a> Builder<'a> {
     fn entry(&mut self, name: &[u8], value: &[u8], lease: i64) -> Result<Kv> {
         /// The memory that a key takes besides its bytes.
         const OVERHEAD: usize = 64;
-        self.options.check_value(value.len())?;
+        self.state.options.check_value(value.len())?;
         self.bytes += (name.len() + value.len() + OVERHEAD) as u64;
-        self.options.check_total(self.bytes)?;
+        self.state.options.check_total(self.bytes)?;
         (self.progress)();
         Kv::decode(model::encode_key_value(
             name,
-            self.line as i64,
+            self.state.line as i64,
             0,
             1,
             value,
@@ -217,27 +241,9 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// Adds any other entry.
-    pub(super) fn plain(&mut self, name: &[u8], value: &[u8]) -> Result<()> {
-        // Those of a response are short, and are parsed as a whole.
-        if let Some(field) = RESPONSE_FIELDS
-            .into_iter()
-            .find(|field| field.as_bytes() == name && value.len() < 1024)
-        {
-            self.fields.insert(field, value.to_vec());
-        }
-        if self.options.nesting == Nesting::Flatten && matches!(value, b"null" | b"~") {
-            self.note(
-                "The values null and ~ are stored as that text. To leave a setting out, remove its line.",
-            );
-        }
-        self.leased(name, value, 0)
-    }
-
-    fn leased(&mut self, name: &[u8], value: &[u8], lease: i64) -> Result<()> {
-        if self.first_names.len() <= ERROR_FIELDS.len() {
-            self.first_names.push(name.to_vec());
-        }
+    /// Adds an entry that belongs to no list.
+    pub(super) fn add_plain(&mut self, name: &[u8], value: &[u8], lease: i64) -> Result<()> {
+        self.first_name.get_or_insert_with(|| name.to_vec());
         let entry = self.entry(name, value, lease)?;
         self.plain.push(entry)
     }
@@ -287,7 +293,7 @@ impl<'a> Builder<'a> {
             self.note("Consul's folders are left out, because a prefix needs no key of its own.");
             return Ok(());
         }
-        self.leased(key.as_bytes(), &value, is_lock.into())
+        self.add_plain(key.as_bytes(), &value, is_lock.into())
     }
 
     /// Adds an entry of a response.
@@ -317,25 +323,28 @@ impl<'a> Builder<'a> {
 
     pub(super) fn finish(self, format: Format) -> Result<Contents> {
         let options = self.options;
-        if let Some(wanted) = options.document.filter(|wanted| *wanted > self.documents) {
+        if let Some(wanted) = options.document.filter(|wanted| *wanted > self.state.documents) {
             return Err(Error::other(format!(
                 "there is no --document {wanted}: the file has {}",
-                self.documents
+                self.state.documents
             )));
         }
         let is_export = [PREFIX, KEYS, END]
             .iter()
             .any(|name| self.fields.contains_key(name));
+        // The tools leave out an empty list.
         let is_response = self.fields.contains_key(KVS)
-            || ["revision", "cluster_id"]
-                .into_iter()
-                .any(|field| !self.json("header")[field].is_null());
+            || (!self.json("header")["revision"].is_null() && self.outline.has_only(&RESPONSE_FIELDS));
+        let mut doubts = self.doubts_of_reader(format);
         if is_export {
             self.check_export(format)?;
         } else if is_response {
-            self.check_response()?;
+            self.check_response(&mut doubts)?;
         } else {
-            self.check_plain(format)?;
+            if format.has_assignments() {
+                self.require_keys()?;
+            }
+            self.outline.check(format, options.format.is_some(), &mut doubts);
         }
         let recorded = self.fields.get(PREFIX);
         let default = Some(&options.default_prefix).filter(|_| !is_response);
@@ -347,21 +356,22 @@ impl<'a> Builder<'a> {
             .cloned()
             .unwrap_or_default();
         if is_export && prefix.len() > LONG_BYTES {
-            options.check_total(self.listed_count.saturating_mul(prefix.len() as u64))?;
+            self.state
+                .options
+                .check_total(self.listed_count.saturating_mul(prefix.len() as u64))?;
         }
-        // An export whose new prefix ends like the old one keeps the joints that its keys had.
-        let ending = |prefix: &[u8]| {
-            (
-                prefix.ends_with(b"/"),
-                prefix.ends_with(b"//"),
-                ends_in_word(prefix),
-            )
-        };
         let keeps_joints =
-            is_response || recorded.is_some_and(|recorded| ending(recorded) == ending(&prefix));
+            is_response || recorded.is_some_and(|recorded| joints::end_alike(recorded, &prefix));
         let mut contents = Contents {
             prefix: prefix.into(),
             notes: self.notes,
+            doubts,
+            has_strange_lines: self
+                .state
+                .warnings
+                .iter()
+                .any(|warning| warning.concern != Concern::Value),
+            has_json_comments: self.has_json_comments,
             span: None,
             names: if is_export || is_response {
                 self.listed
@@ -375,10 +385,11 @@ impl<'a> Builder<'a> {
             contents.has_whole_keys = self.is_consul;
             // A single folder, such as shop/, can well be the root of a document too.
             if !self.is_consul && contents.prefix.split(|byte| *byte == b'/').count() > 2 {
-                return Err(Error::other(format!(
-                    "all names already begin with {}. Leave out the prefix, or add --exact-prefix to have it twice",
+                let text = format!(
+                    "all names already begin with {}, so the keys have it twice. Leave out the prefix, or add --exact-prefix",
                     quote(&contents.prefix)
-                )));
+                );
+                contents.doubts.add(Prevents::AnyDeletion, text);
             }
         }
         let keeps_joints = keeps_joints || contents.has_whole_keys;
@@ -389,41 +400,24 @@ impl<'a> Builder<'a> {
         )
     }
 
-    /// Ends a file that is one value, whatever its name or contents.
-    pub(super) fn finish_whole(mut self) -> Result<Contents> {
-        self.fields.clear();
-        self.finish(Format::Env)
-    }
-
-    fn check_plain(&self, format: Format) -> Result<()> {
-        if !matches!(format, Format::Json | Format::Yaml) {
-            self.require_keys()?;
-        }
-        let names: Vec<String> = self
-            .first_names
-            .iter()
-            .map(|name| String::from_utf8_lossy(name).into_owned())
-            .collect();
-        let is_error = match &names[..] {
-            _ if matches!(self.options.nesting, Nesting::AsKey(_)) => false,
-            [name] => ["Error", "errors"].contains(&name.as_str()) || matches!(name.parse(), Ok(400..600)),
-            _ => {
-                let is_telling = |name: &String| name.starts_with("error") || name == "documentation_url";
-                format == Format::Json
-                    && names.iter().any(is_telling)
-                    && names.iter().all(|name| ERROR_FIELDS.contains(&name.as_str()))
+    fn doubts_of_reader(&self, format: Format) -> Doubts {
+        let mut doubts = Doubts::default();
+        for warning in &self.state.warnings {
+            match (warning.concern, self.options.format) {
+                (Concern::Format, Some(_)) => {}
+                (Concern::Format, None) => {
+                    let text = format!("{warning}. If it isn't, add --format {}", format.flag());
+                    doubts.add(Prevents::AnyDeletion, text);
+                }
+                (Concern::Entries, None) => doubts.add(Prevents::AnyDeletion, warning.to_string()),
+                (Concern::Entries | Concern::Value, _) => doubts.add(Prevents::Nothing, warning.to_string()),
             }
-        };
-        match is_error && self.options.format.is_none() {
-            true => Err(Error::other(
-                "the file looks like an error message. If these are your keys, name its --format",
-            )),
-            false => Ok(()),
         }
+        doubts
     }
 
     pub(super) fn require_keys(&self) -> Result<()> {
-        match self.first_names.is_empty() {
+        match self.first_name.is_none() {
             true => Err(Error::other("the file has no keys")),
             false => Ok(()),
         }
@@ -457,13 +451,13 @@ impl<'a> Builder<'a> {
             )));
         }
         let list = self.fields.contains_key(KVS).then_some(KVS.as_bytes());
-        match self.first_names.first().map(Vec::as_slice).or(list) {
+        match self.first_name.as_deref().or(list) {
             Some(name) => Err(Error::other(format!("{} is outside \"{KEYS}\"", quote(name)))),
             None => Ok(()),
         }
     }
 
-    fn check_response(&self) -> Result<()> {
+    fn check_response(&self, doubts: &mut Doubts) -> Result<()> {
         if !self.fields.contains_key(KVS) {
             return Err(Error::other(format!("the list \"{KVS}\" is missing")));
         }
@@ -473,10 +467,10 @@ impl<'a> Builder<'a> {
                 .as_u64()
                 .is_some_and(|count| count > self.listed_count)
         {
-            return Err(Error::other(
-                "the file has only some of the keys, as after 'get --limit'. To import them anyway, remove its \
+            doubts.add(Prevents::AnyDeletion,
+                "the file has only some of the keys, as after 'get --limit'. If you want no others, remove its \
                  fields \"count\" and \"more\"",
-            ));
+            );
         }
         // The tools leave out empty values, so only the whole file tells a missing value from an empty one.
         if self.listed_count > 0 && !self.has_values {

@@ -1,11 +1,8 @@
 //! How a file is to be read.
 
-use crate::format::Format;
+use document::{Format, Layout};
 use restore_prefix::TempFiles;
-use std::io::{Error, Result};
 use std::path::PathBuf;
-
-const DEPTH_MAX: usize = 128;
 
 /// What becomes of a nested document.
 #[derive(Clone, PartialEq, Eq, Default)]
@@ -62,55 +59,17 @@ impl Default for Options {
 }
 
 impl Options {
-    pub(crate) fn check_value(&self, bytes: usize) -> Result<()> {
-        if bytes <= self.value_bytes_max {
-            return Ok(());
+    /// Returns the options of the readers.
+    pub(crate) fn for_readers(&self) -> document::Options {
+        document::Options {
+            layout: match self.nesting {
+                Nesting::Undecided => Layout::Flat,
+                Nesting::Flatten | Nesting::AsKey(_) => Layout::Leaves,
+            },
+            document: self.document,
+            value_bytes_max: self.value_bytes_max,
+            held_bytes_max: self.held_bytes_max,
+            total_bytes_max: self.total_bytes_max,
         }
-        Err(Error::other(format!(
-            "a value is larger than the limit of {} MiB, or lacks its closing quote or bracket. If it is a nested \
-             document, --flatten makes a key of each leaf",
-            self.value_bytes_max >> 20
-        )))
-    }
-
-    pub(crate) fn check_total(&self, bytes: u64) -> Result<()> {
-        if bytes <= self.total_bytes_max {
-            return Ok(());
-        }
-        Err(Error::other(format!(
-            "the keys of this file would take more than the limit of {} MiB",
-            self.total_bytes_max >> 20
-        )))
-    }
-
-    /// Checks that a mapping or a list may begin at this depth.
-    pub(crate) fn check_nesting(&self, depth: usize) -> Result<()> {
-        if self.nesting == Nesting::Undecided {
-            return Err(Error::other(
-                "this is a nested document. Add --flatten for one key per leaf, such as db/host, or --as-key NAME to \
-                 store the whole file in one key",
-            ));
-        }
-        check_depth(depth)
-    }
-
-    /// Returns whether to read the document with this number.
-    pub(crate) fn wants_document(&self, number: u32, format: Format) -> Result<bool> {
-        match self.document {
-            None if number > 1 => Err(Error::other(format!(
-                "the file has a second {format} document. Choose one with --document 1 or --document 2, or store the \
-                 whole file with --as-key NAME"
-            ))),
-            wanted => Ok(wanted.unwrap_or(1) == number),
-        }
-    }
-}
-
-pub(crate) fn check_depth(depth: usize) -> Result<()> {
-    match depth <= DEPTH_MAX {
-        true => Ok(()),
-        false => Err(Error::other(format!(
-            "the document is nested more than {DEPTH_MAX} levels deep"
-        ))),
     }
 }

@@ -1,12 +1,12 @@
-//! Chooses the reader for a file.
+//! Reads a file as keys.
 
 use crate::buffer::Buffer;
 use crate::contents::{Builder, Contents};
-use crate::diagnosis::{CONFLICT, at_line, check_empty_values, explain, is_conflict_marker};
-use crate::format::Format;
-use crate::lines::beginnings;
+use crate::detection::{self, Clues};
+use crate::doubts::{Doubts, Prevents};
 use crate::options::{Nesting, Options};
-use crate::{encoding, env, json, properties, toml, yaml};
+use crate::{encoding, json};
+use document::{CONFLICT, Format, at_line, beginnings, explain, first_line, is_conflict_marker, start};
 use std::io::{BufReader, Error, Read, Result, Seek, SeekFrom};
 
 type Text = BufReader<Buffer>;
@@ -23,81 +23,89 @@ pub fn read(input: &mut dyn Read, options: &Options, progress: &mut dyn FnMut())
         total_bytes_max: options.total_bytes_max.min((64 << 20) + 100 * size),
         ..options.clone()
     };
-    let is_content = |line: &String| !line.is_empty() && !line.starts_with('#') && !line.starts_with("// ");
-    let first_line = beginnings(start(&mut text)?)
-        .map(|(_, line)| line.trim().to_owned())
-        .find(is_content);
-    let first_line = first_line.ok_or_else(|| Error::other("the file is empty, or has only comments"))?;
+    let empty = || Error::other("the file is empty, or has only comments");
+    let first_line = first_line(start(&mut text)?);
     if let Nesting::AsKey(name) = &options.nesting {
-        options.check_value(size as usize)?;
+        first_line.ok_or_else(empty)?;
+        options.for_readers().check_value(size as usize)?;
         return whole(&mut text, name, options, progress);
     }
+    let Some(first_line) = first_line else {
+        // What is a comment in JSON can be an entry in YAML.
+        let format = options.format.unwrap_or(Format::Yaml);
+        let mut contents = parse(&mut text, format, options, progress).map_err(|_| empty())?;
+        if options.format.is_none() {
+            let text = "the file seems to have only comments, but YAML takes them for entries, which --format yaml confirms";
+            contents.doubts.add(Prevents::Replacement, text);
+        }
+        return Ok(contents);
+    };
     if first_line.contains('\0') {
         return Err(Error::other(
             "the file is binary, or is UTF-16 without a byte order mark",
         ));
     }
-    let format = options
-        .format
-        .map_or_else(|| Format::detect(&options.name, &first_line), Ok)?;
-    // `export >keys.yaml` writes JSON, and YAML's flow style only looks like it.
-    let has_comment = beginnings(start(&mut text)?)
-        .find(|(_, line)| !line.is_empty())
-        .is_some_and(|(_, line)| line.trim_start().starts_with('#'));
-    let may_be_yaml =
-        options.format.is_none() && (Format::named(&options.name) == Some(Format::Yaml) || has_comment);
-    match parse(&mut text, format, options, progress) {
-        Err(error) if format == Format::Json && may_be_yaml => {
-            parse(&mut text, Format::Yaml, options, progress).map_err(|_| error)
-        }
-        result => result,
+    if let Some(format) = options.format {
+        return parse(&mut text, format, options, progress);
     }
-}
-
-fn start(text: &mut Text) -> Result<&mut Text> {
-    text.rewind().map(|()| text)
+    let clues = Clues {
+        path: &options.name,
+        first_line: &first_line,
+        first_character: beginnings(start(&mut text)?).find_map(|(_, line)| line.trim_start().chars().next()),
+    };
+    detection::read(&clues, &mut |format| parse(&mut text, format, options, progress))
 }
 
 fn parse(text: &mut Text, format: Format, options: &Options, progress: &mut dyn FnMut()) -> Result<Contents> {
     let mut builder = Builder::new(options, progress);
-    let mut empty_lines = Vec::new();
-    let result = match format {
-        Format::Json => json::read(start(text)?, &mut builder),
-        Format::Yaml => yaml::read(start(text)?, &mut builder).map(|lines| empty_lines = lines),
-        Format::Toml => toml::read(start(text)?, &mut builder),
-        Format::Properties => properties::read(start(text)?, &mut builder),
-        Format::Env => env::read(start(text)?, &mut builder),
-    };
-    if let Err(error) = result {
-        return Err(explain(start(text)?, format, builder.line, &error));
+    if format != Format::Json {
+        document::read(text, format, &mut builder)?;
+    } else if let Err(error) = document::json::read_with(start(text)?, &mut builder, json::file) {
+        return Err(explain(start(text)?, format, builder.state.line, &error));
     }
-    check_empty_values(start(text)?, &empty_lines)?;
     builder.finish(format)
 }
 
 /// Makes one key of a file. Its services would fail on a syntax error, so that is checked if the format is known.
 fn whole(text: &mut Text, name: &[u8], options: &Options, progress: &mut dyn FnMut()) -> Result<Contents> {
-    if let Some((at, _)) = beginnings(start(text)?).find(|(_, line)| is_conflict_marker(line)) {
-        return Err(at_line(at, CONFLICT));
-    }
-    if let Some(format) = options.format.or(Format::named(&options.name)) {
-        let mut discarded = Builder::new(options, progress);
-        let result = match format {
-            Format::Json => json::check(start(text)?, &mut discarded),
-            Format::Yaml => yaml::check(start(text)?, &mut discarded),
-            Format::Toml => toml::read(start(text)?, &mut discarded),
-            Format::Properties | Format::Env => Ok(()),
-        };
-        if let Err(error) = result {
-            let error = explain(start(text)?, format, discarded.line, &error);
-            return Err(Error::other(format!(
-                "{error}. To store it anyway, use: quoratectl put KEY <FILE"
-            )));
+    let refusal = |error| {
+        Error::other(format!(
+            "{error}. To store it anyway, use: quoratectl put KEY <FILE"
+        ))
+    };
+    let format = options.format.or(Format::named(&options.name));
+    let mut doubts = Doubts::default();
+    let mut discarded = Builder::new(options, progress);
+    let result = match format {
+        Some(format @ (Format::Json | Format::Toml)) => document::read(text, format, &mut discarded),
+        // Only the syntax, because the file may have several documents, and custom tags.
+        Some(Format::Yaml) => match document::yaml::check(start(text)?, &mut discarded.state) {
+            Err(error) => Err(explain(start(text)?, Format::Yaml, discarded.state.line, &error)),
+            valid => valid,
+        },
+        _ => {
+            let mut markers = beginnings(start(text)?).filter(|(_, line)| is_conflict_marker(line));
+            match markers.find(|(_, line)| line.starts_with('<')) {
+                Some((at, _)) if markers.any(|(_, line)| line.starts_with('>')) => Err(at_line(at, CONFLICT)),
+                _ => Ok(()),
+            }
         }
+    };
+    result.map_err(refusal)?;
+    if format == Some(Format::Json) || document::read(text, Format::Json, &mut discarded).is_ok() {
+        discarded
+            .outline
+            .check(Format::Json, options.format.is_some(), &mut doubts);
     }
+    if let Some((at, _)) = beginnings(start(text)?).find(|(_, line)| is_conflict_marker(line)) {
+        doubts.add(Prevents::Nothing, at_line(at, CONFLICT).to_string());
+    }
+    drop(discarded);
     let mut value = Vec::new();
     start(text)?.read_to_end(&mut value)?;
     let mut builder = Builder::new(options, progress);
-    builder.plain(name, &value)?;
-    builder.finish_whole()
+    builder.add_plain(name, &value, 0)?;
+    let mut contents = builder.finish(Format::Env)?;
+    contents.doubts.append(doubts);
+    Ok(contents)
 }

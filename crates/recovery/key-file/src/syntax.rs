@@ -1,6 +1,6 @@
 //! What the writer and the readers of exports agree on.
 
-use base64::prelude::{BASE64_STANDARD, Engine};
+use document::yaml::decode_binary;
 use std::io;
 use std::path::Path;
 
@@ -31,27 +31,10 @@ impl Syntax {
     }
 }
 
-/// Decodes base64, which formatters may have wrapped.
-pub(super) fn decode_binary(text: &str) -> io::Result<Vec<u8>> {
-    let decoded = BASE64_STANDARD.decode(text.split_whitespace().collect::<String>());
-    decoded.map_err(|_| io::Error::other("the text after !!binary is not base64"))
-}
-
 /// Returns the bytes that a name or value of an export stands for.
 pub(super) fn decode(text: String) -> io::Result<Vec<u8>> {
     match text.strip_prefix(BINARY) {
         Some(encoded) => decode_binary(encoded),
         None => Ok(text.into_bytes()),
-    }
-}
-
-/// Returns the name of a nested value. Traefik and confd expect this layout, with numbers for the elements of a list.
-pub(super) fn below(parent: &[u8], name: impl AsRef<[u8]>) -> io::Result<Vec<u8>> {
-    // Each level keeps its own copy.
-    match parent.len() + name.as_ref().len() < 32 << 10 {
-        true => Ok([parent, b"/", name.as_ref()].concat()),
-        false => Err(io::Error::other(
-            "the name of a nested value is longer than 32 KiB",
-        )),
     }
 }

@@ -38,7 +38,7 @@ pub(crate) fn parse(request: &PreviewImportRequest, files: TempFiles, out: &mut 
         Ok(contents) => {
             write_frame(b"")?;
             write_frame(&contents.prefix)?;
-            write_frame(contents.notes.join("\n").as_bytes())?;
+            write_frame(contents.notes().join("\n").as_bytes())?;
             contents.keys().try_for_each(|kv| write_frame(&kv?.encoded))?;
             write_frame(b"")?;
         }

@@ -92,7 +92,7 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
         ));
     }
     Session::run(context, move |session| {
-        contents.notes.iter().for_each(|note| print_error!("{note}"));
+        contents.notes().iter().for_each(|note| print_error!("{note}"));
         let range = contents.range(flags.prune);
         let revision = session.revision(&range)?;
         let review = Review {
@@ -101,7 +101,10 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
             prefix: contents.prefix.clone(),
             is_import: true,
         };
-        review.run(session, &mut contents.keys()).map(drop)
+        let check = |deleted, kept| contents.check_deletions(deleted, kept);
+        review
+            .run_checked(session, &mut contents.keys(), &check)
+            .map(drop)
     })
     .await
 }

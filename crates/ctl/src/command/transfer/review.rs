@@ -113,8 +113,20 @@ impl Review<'_> {
         session: &mut Session,
         wanted: &mut dyn Iterator<Item = io::Result<Kv>>,
     ) -> Result<bool> {
+        self.run_checked(session, wanted, &|_, _| Ok(()))
+    }
+
+    /// Like [`Review::run`]. `check` gets the numbers of the keys that would be deleted and kept, and may object.
+    pub(super) fn run_checked(
+        &self,
+        session: &mut Session,
+        wanted: &mut dyn Iterator<Item = io::Result<Kv>>,
+        check: &dyn Fn(usize, usize) -> std::result::Result<(), String>,
+    ) -> Result<bool> {
         let mut summary = Summary::default();
         let plan = self.compare(session, wanted, &mut summary)?;
+        check(summary.delete, summary.change + summary.unchanged)
+            .map_err(|doubt| Failure::input(doubt).with_line(Some(UNCHANGED)))?;
         self.announce(session, &plan, &summary)?;
         let mut result = self.rehearse(session, &plan);
         if result.is_ok() && plan.writes() > 0 && !self.flags.dry_run {

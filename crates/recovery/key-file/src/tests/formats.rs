@@ -96,17 +96,13 @@ fn errors_name_the_line_and_the_slip() {
         ),
         ("a.yml", "a: 1\nb:2\n\nc: 3", "line 2: the colon"),
         ("a.yml", "a:\n  b:2\n  c: 3", "line 2: the colon"),
-        ("a.yml", "a:\n  b:2\nc: 3", "line 2: the colon"),
-        ("a.yml", "a:\n  b：2", "line 2: the full-width"),
         ("a.yml", "a:\n\tb: 2", "line 2: YAML must be indented"),
-        ("a.yml", "a:\n  b: #fff", "line 2: # starts"),
         ("a.yml", "a: \"x\nb: 1\nc: 1", "line 1: the quotes"),
         ("a.yml", "a: {{ x }}", "quote text"),
         ("a.yml", "a: &a [*a]", "no such anchor"),
         ("a.yml", "a/b: 1\na:\n  b: 2", "on lines 1 and 3"),
         ("a.yml", "a: 1\n---\nb: 2", "--document"),
         ("a.yml", "A=1\nB=2", "--format env"),
-        ("a.yml", "404: Not Found", "error message"),
         ("a.yml", &format!("a0: &a0 x\n{bomb}"), "expand to more"),
         ("a.yml", &format!("a: {deep}"), "128 levels"),
         ("a.json", &format!("{{\"a\": {deep}}}"), "128 levels"),
@@ -114,26 +110,26 @@ fn errors_name_the_line_and_the_slip() {
         ("a.json", "{\n\"a\"： 1}", "line 2: the full-width"),
         ("a.json", r#"[{"key": "a", "value": "test"}]"#, "consul"),
         ("a.json", "[]", "no keys"),
-        ("a.json", r#"{"error": "denied", "code": 7}"#, "error message"),
+        ("a.json", "{\"a\": [1,,]}", "line 1: "),
+        ("a.json", "{,}", "line 1: "),
+        (
+            "a.json",
+            "{\"a\": 1 2 // 级别：调试\n}",
+            "line 1: invalid JSON: expected ','",
+        ),
+        ("a.json", "{\"a\": 1 /* c }", "closing */"),
         (
             "a.toml",
             "a = 1\nb = text",
             "line 2: in TOML, a value needs quotes",
         ),
         ("a.toml", "[a]\n\n[a]", "line 3: the table"),
-        ("a.properties", "a=1\nb：2", "line 2: the full-width"),
         ("a.properties", "a=C:\\users", "for a backslash"),
-        ("a.properties", "<html lang=en>", "another kind"),
-        ("a.properties", "Dear all,\nit is late.", "another kind"),
-        ("a.properties", "db:\n  host: x", "another kind"),
         ("a.properties", "a=1\n#---\na=2", "--document"),
         ("a.env", "A=1\nB=\"x\nC=1", "line 2: the closing quote"),
-        ("a.env", "db:\n  host: x", "line 1: expected NAME=value"),
-        ("-", "MOTD=Note: closed", "--format env"),
-        ("a.env", "404: Not Found", "error message"),
-        ("a.yml", "a:\n\u{a0}b: 1", "line 2: the line is indented"),
-        ("a.yml", "a:\n  -b\n  -c", "line 2: the dash"),
-        ("README.md", "Note: closed", "not a set of keys"),
+        ("a.env", "A=x\nand more", "line 2: expected NAME=value"),
+        ("-", "A=1\nMOTD=Note: closed", "--format env"),
+        ("README.md", "We are closed.", "not a set of keys"),
     ] {
         let error = import_with(
             text.as_bytes(),
@@ -181,30 +177,49 @@ fn flags_decide_what_is_ambiguous() {
 }
 
 #[test]
-fn a_prefix_must_fit_the_names() {
-    let export =
-        |prefix, name| format!(r#"{{"quorate-prefix": "{prefix}", "quorate-keys": {{"{name}": ""}}}}"#);
-    for (file, prefix, is_slip) in [
-        (export("a/", "x"), "b", true),
-        (export("a", "/x"), "b/", true),
-        ("x: 1".into(), "b", true),
-        ("a/b/x: 1".into(), "a/b/", true),
-        (export("a/", "x"), "b//", true),
-        (export("web", "1"), "api", false),
-        (export("a/", "/x"), "b/", false),
-        ("x: 1".into(), "b.", false),
+fn json_has_comments_and_trailing_commas_at_any_depth() {
+    let tokens = r#"{ "a" : { "b" : [ 1 , "/*,]" , [ ] , ] , "c" : "//" , } , }"#;
+    let leaves = keys(&[("a/b/0", "1"), ("a/b/1", "/*,]"), ("a/b/2", ""), ("a/c", "//")]);
+    let whole = Options {
+        nesting: Nesting::Undecided,
+        ..flattening("a.json")
+    };
+    for gap in [
+        "",
+        " ",
+        "/**/",
+        "/* \"] ,\n**/",
+        "// 级别：\"{\r\n",
+        "//\r",
+        "//\n//\n",
     ] {
+        let text = format!("{gap}{}{gap}", tokens.replace(' ', gap));
         assert_eq!(
-            import(file.as_bytes(), Some(prefix.as_bytes())).is_err(),
-            is_slip,
-            "{file} to {prefix}"
+            import_with(text.as_bytes(), &flattening("a.json")).as_ref(),
+            Ok(&leaves),
+            "{text}"
         );
-        let insisting = Options {
-            prefix: Some(prefix.into()),
-            exact_prefix: true,
-            ..Options::default()
-        };
-        assert!(import_with(file.as_bytes(), &insisting).is_ok());
+        // Programs that read the key know only standard JSON.
+        let stored = import_with(text.as_bytes(), &whole).unwrap();
+        let stored: serde_json::Value = serde_json::from_slice(&stored[&b"a"[..]]).unwrap();
+        assert_eq!(
+            stored,
+            serde_json::json!({"b": [1, "/*,]", []], "c": "//"}),
+            "{text}"
+        );
+    }
+    for (text, line) in [
+        ("[1/**/2]", 1),
+        ("[,]", 1),
+        ("[1,,]", 1),
+        ("{\"b\":,}", 1),
+        ("[/*\n*/ 1, //\n x]", 3),
+    ] {
+        let error = import_with(format!("{{\"a\": {text}}}").as_bytes(), &whole).unwrap_err();
+        assert!(
+            error.starts_with(&format!("line {line}: invalid JSON")),
+            "{text}: {error}"
+        );
     }
 }
 

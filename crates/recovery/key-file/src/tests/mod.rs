@@ -1,4 +1,5 @@
 mod formats;
+mod guesses;
 mod hostile;
 mod model;
 
@@ -143,10 +144,12 @@ fn ambiguous_files_are_rejected_with_the_cause() {
         (" \n", "empty"),
         ("# nothing\n", "only comments"),
         ("a: 1\nb: 2\n'a': 3", "line 3: the name \"a\" occurs twice"),
-        ("a: 1\ncolour: #fff\n", "line 2: the value is missing"),
         ("db:\n  host: x", "--flatten"),
-        ("a: &b", "anchor"),
         ("a: !secret x", "tags"),
+        (
+            "quorate-prefix: p\nquorate-keys:\n  a: #fff\n",
+            "line 3: the value is missing",
+        ),
         ("a: !!binary x", "base64"),
         ("a: 1\n---\nb: 2", "second YAML document"),
         (
@@ -159,10 +162,6 @@ fn ambiguous_files_are_rejected_with_the_cause() {
         (r#"{"header": {"revision": 4}}"#, "\"kvs\" is missing"),
         (r#"{"kvs": [{"key": "test", "value": ""}]}"#, "plain text"),
         (r#"{"kvs": [{"key": "cC9h"}]}"#, "--keys-only"),
-        (
-            r#"{"kvs": [{"key": "cC9h", "value": ""}], "count": 2}"#,
-            "--limit",
-        ),
         (r#"{"kvs": [{"key": "YQ==", "value": ""}]}"#, "outside --prefix"),
     ] {
         let error = import(file.as_bytes(), Some(b"p/")).unwrap_err();

@@ -73,6 +73,34 @@ async fn a_missing_slash_changes_no_neighbour() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn a_doubtful_file_writes_but_does_not_delete() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await;
+    std::fs::write(
+        cluster.dir().join("keys.json"),
+        r#"{"code":5,"message":"Not Found"}"#,
+    )?;
+    script(&cluster, "put shop/a kept");
+    for flags in ["--prune", "--prune --dry-run", "--prune --yes --format=json"] {
+        run(
+            &cluster,
+            &format!("import keys.json --prefix=shop/ {flags}"),
+            3,
+            "will not delete",
+        )?;
+    }
+    assert_eq!(run(&cluster, "get --prefix shop/", 0, "")?, "shop/a\nkept\n");
+    for flags in ["--prefix=shop/", "--prefix=empty/ --prune"] {
+        run(
+            &cluster,
+            &format!("import keys.json {flags}"),
+            0,
+            "Warning: the file looks like an error",
+        )?;
+    }
+    run(&cluster, "get empty/message", 0, "Not Found").map(drop)
+}
+
 #[needs(etcd)]
 #[tokio::test]
 async fn a_dry_run_predicts_the_import() -> anyhow::Result<()> {

@@ -24,6 +24,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("lineage", &["seeded-bugs"]),
     ("fair-table", &["seeded-bugs"]),
     ("quoting", &[]),
+    ("document", &["seeded-bugs"]),
     ("wal", &["failpoint", "seeded-bugs", "support"]),
     ("storage", &["support"]),
     ("storage-rocksdb", &["storage", "support"]),
@@ -218,8 +219,14 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ),
     // lease: the rules of locks and elections.
     ("client", &["api", "lease", "model", "net", "seeded-bugs", "tls"]),
-    ("quorate-client", &["client", "model", "seeded-bugs", "support"]),
-    ("key-file", &["model", "restore-prefix", "seeded-bugs"]),
+    (
+        "quorate-client",
+        &["client", "document", "model", "seeded-bugs", "support"],
+    ),
+    (
+        "key-file",
+        &["document", "model", "restore-prefix", "seeded-bugs"],
+    ),
     ("client-tests", &[]),
     ("tutorials", &["quorate-client"]),
     ("discovery", &["client", "model", "support"]),
@@ -539,7 +546,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("rocksdb", &["storage-rocksdb"]),
     ("fjall", &["storage-fjall"]),
     ("lsm-tree", &["storage-fjall"]),
-    ("serde_yaml", &["config", "quorate-client", "utl"]),
+    ("serde_yaml", &["config", "utl"]),
     (
         "anyhow",
         &[

@@ -2,6 +2,7 @@
 
 mod alerts;
 mod circles;
+mod client;
 mod edges;
 mod files;
 mod indexes;

@@ -1,70 +1,78 @@
 //! Reads Java's properties, by the rules of `java.util.Properties.load`. The crate java-properties rejects surrogate pairs.
 //!
-//! Any text is valid there, so lines that suggest another kind of file are refused unless the user names the format.
+//! Any text is valid there, so lines that suggest another kind of file get a warning.
 
-use crate::contents::Builder;
 use crate::diagnosis::{CONFLICT, FULL_WIDTH, has_full_width_separator, is_conflict_marker};
 use crate::format::Format;
 use crate::lines::{Lines, NOT_UTF8};
+use crate::path::Path;
+use crate::sink::{Concern, Leaf, Sink, State};
 use std::io::{BufRead, Error, Result};
 
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
+const OTHER_FORMAT: &str = "expected name=value, but this looks like another kind of file";
+const NO_COMMENT: &str = "this is read as an entry, because only # and ! start a comment in properties";
 
-pub(super) fn read(input: &mut dyn BufRead, builder: &mut Builder<'_>) -> Result<()> {
-    let options = builder.options;
+pub(crate) fn read(input: &mut dyn BufRead, sink: &mut dyn Sink) -> Result<()> {
+    let options = sink.state().options;
     let mut lines = Lines::new(input, options);
     let (mut has_entries, mut starts_document, mut was_heading) = (false, false, false);
     // The entries with `=` or `:`, less those without, and the line of the first of those.
     let (mut balance, mut first_bare) = (0i64, None);
     while let Some(line) = lines.line()? {
-        builder.line = lines.number;
+        let state = sink.state();
+        state.line = lines.number;
         // Spring separates the documents for its profiles in this way.
         starts_document |= has_entries && matches!(line.trim_ascii_end(), b"#---" | b"!---");
-        if matches!(line.trim_ascii_start(), [] | [b'#' | b'!', ..]) {
+        // A backslash with nothing to continue does not turn a comment on the next line into an entry.
+        if matches!(line.trim_ascii_start(), [] | [b'\\'] | [b'#' | b'!', ..]) {
             continue;
         }
-        builder.documents += u32::from(std::mem::take(&mut starts_document));
+        state.documents += u32::from(std::mem::take(&mut starts_document));
         has_entries = true;
         let is_indented = line[0].is_ascii_whitespace();
-        let line = decode(join(line, &mut lines, builder)?, builder)?;
+        let line = decode(join(line, &mut lines, state)?, state)?;
         let (name, separator, value) = split(&line);
         if is_conflict_marker(&line) {
             return Err(Error::other(CONFLICT));
         }
-        if has_full_width_separator(&line) && options.format.is_none() {
-            return Err(Error::other(FULL_WIDTH));
+        if has_full_width_separator(&line) {
+            state.warn(Concern::Entries, FULL_WIDTH);
+        }
+        if [";", "//", "/*"].iter().any(|start| name.starts_with(start)) && !name.starts_with("/**") {
+            state.warn(Concern::Value, NO_COMMENT);
         }
         let is_markup = name.starts_with(['<', '{', '[', '"'])
             || ["", "-", "export"].contains(&name) && separator.is_none();
-        if (is_markup || name.is_empty() || (was_heading && is_indented)) && options.format.is_none() {
-            return Err(other_format());
+        if is_markup || name.is_empty() || (was_heading && is_indented) {
+            state.warn(Concern::Format, OTHER_FORMAT);
         }
         was_heading = !is_indented && separator == Some(':') && value.is_empty();
         balance += if separator.is_some() { 1 } else { -1 };
-        first_bare = first_bare.or(separator.is_none().then_some(builder.line));
-        if options.wants_document(builder.documents, Format::Properties)? {
-            builder.plain(unescape(name)?.as_bytes(), unescape(value)?.as_bytes())?;
+        first_bare = first_bare.or(separator.is_none().then_some(state.line));
+        if options.wants_document(state.documents, Format::Properties)? {
+            let path = Path::default().entry(unescape(name)?, Leaf::Untyped)?;
+            sink.leaf(&path, unescape(value)?.as_bytes(), Leaf::Untyped)?;
         }
     }
-    if let Some(line) = first_bare.filter(|_| balance <= 0 && options.format.is_none()) {
-        builder.line = line;
-        return Err(other_format());
+    let state = sink.state();
+    let has_warned = state
+        .warnings
+        .iter()
+        .any(|warning| warning.concern != Concern::Value);
+    if let Some(line) = first_bare.filter(|_| balance <= 0 && !has_warned) {
+        state.line = line;
+        state.warn(Concern::Format, OTHER_FORMAT);
     }
     Ok(())
 }
 
-fn other_format() -> Error {
-    Error::other(
-        "expected name=value, but this looks like another kind of file. If it isn't, add --format properties",
-    )
-}
-
 /// Adds the lines that follow a backslash.
-fn join(mut part: Vec<u8>, lines: &mut Lines<'_>, builder: &Builder<'_>) -> Result<Vec<u8>> {
+fn join(mut part: Vec<u8>, lines: &mut Lines<'_>, state: &State) -> Result<Vec<u8>> {
     let mut line = Vec::new();
     loop {
         line.extend_from_slice(part.trim_ascii_start());
-        builder.options.check_value(line.len())?;
+        state.options.check_value(line.len())?;
         if part.iter().rev().take_while(|byte| **byte == b'\\').count() % 2 == 0 {
             return Ok(line);
         }
@@ -73,18 +81,17 @@ fn join(mut part: Vec<u8>, lines: &mut Lines<'_>, builder: &Builder<'_>) -> Resu
     }
 }
 
-/// Falls back to the format's original encoding. Long runs of other bytes than ASCII mean GBK or the like.
-fn decode(line: Vec<u8>, builder: &mut Builder<'_>) -> Result<String> {
+/// Falls back to the format's original encoding, in which the bytes 0x80 to 0x9f are not text.
+fn decode(line: Vec<u8>, state: &mut State) -> Result<String> {
     String::from_utf8(line).or_else(|error| {
-        let bytes = error.as_bytes();
-        if bytes
-            .split(u8::is_ascii)
-            .any(|run| run.len() > 3 || run.iter().any(|byte| *byte < 0xa0))
-        {
+        if error.as_bytes().iter().any(|byte| (0x80..0xa0).contains(byte)) {
             return Err(Error::other(NOT_UTF8));
         }
-        builder.note("The file is not UTF-8, so it is read as ISO 8859-1.");
-        Ok(bytes.iter().copied().map(char::from).collect())
+        state.warn(
+            Concern::Value,
+            "the text is not UTF-8, so it is read as ISO 8859-1. If it has another encoding, save it as UTF-8",
+        );
+        Ok(error.as_bytes().iter().copied().map(char::from).collect())
     })
 }
 

@@ -1,12 +1,11 @@
 //! Reads TOML one statement at a time. Numbers and dates stay as they were typed.
 
 use crate::FileBug;
-use crate::contents::Builder;
-use crate::diagnosis::syntax_error;
+use crate::diagnosis::{quote, syntax_error};
 use crate::lines::utf8;
-use crate::syntax::below;
+use crate::path::Path;
+use crate::sink::{Leaf, Sink};
 use crate::toml_events;
-use restore_prefix::quote;
 use seeded_bugs::seeded_bug;
 use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasher;
@@ -18,16 +17,16 @@ use toml_parser::{Expected, ParseError, Source};
 /// The lexer needs the whole text.
 const FILE_BYTES_MAX: usize = 64 << 20;
 
-pub(super) fn read(input: &mut dyn Read, builder: &mut Builder<'_>) -> Result<()> {
+pub(crate) fn read(input: &mut dyn Read, sink: &mut dyn Sink) -> Result<()> {
     let mut text = Vec::new();
     if input.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut text)? > FILE_BYTES_MAX {
         return Err(Error::other("a TOML file can have at most 64 MiB"));
     }
     let text = utf8(text)?;
-    let tokens_max = builder.options.held_bytes_max / (size_of::<Token>() + size_of::<Event>());
+    let tokens_max = sink.state().options.held_bytes_max / (size_of::<Token>() + size_of::<Event>());
     let mut reader = Reader {
         source: Source::new(&text),
-        builder,
+        sink,
         offset: 0,
         tables: Tables::default(),
     };
@@ -57,13 +56,13 @@ pub(super) fn read(input: &mut dyn Read, builder: &mut Builder<'_>) -> Result<()
     let Tables { empty, parents, .. } = reader.tables;
     let mut leaves = empty
         .iter()
-        .filter(|path| !parents.contains(&parents.hasher().hash_one(path)));
-    leaves.try_for_each(|path| builder.plain(path, b""))
+        .filter(|path| !parents.contains(&parents.hasher().hash_one(path.name())));
+    leaves.try_for_each(|path| sink.leaf(path, b"", Leaf::EmptyMapping))
 }
 
-struct Reader<'a, 'b> {
+struct Reader<'a> {
     source: Source<'a>,
-    builder: &'a mut Builder<'b>,
+    sink: &'a mut dyn Sink,
     /// The position up to which lines are counted.
     offset: usize,
     tables: Tables,
@@ -72,19 +71,19 @@ struct Reader<'a, 'b> {
 /// The headers so far. Most are known only by the hashes of their paths.
 #[derive(Default)]
 struct Tables {
-    current: Option<Vec<u8>>,
+    current: Path,
     /// The number of elements in each list of tables.
     lengths: HashMap<u64, u64>,
     defined: HashSet<u64>,
     parents: HashSet<u64>,
     /// Tables without values, which are leaves unless they are parents, and their size.
-    empty: Vec<Vec<u8>>,
+    empty: Vec<Path>,
     empty_bytes: usize,
 }
 
 type Events = std::vec::IntoIter<Event>;
 
-impl Reader<'_, '_> {
+impl Reader<'_> {
     fn statement(&mut self, tokens: &[Token]) -> Result<()> {
         let (events, error) = toml_events::parse(tokens)?;
         self.check(error)?;
@@ -99,8 +98,8 @@ impl Reader<'_, '_> {
                     ..
                 } = &mut self.tables;
                 *empty_bytes -= empty
-                    .pop_if(|path| Some(&*path) == current.as_ref())
-                    .map_or(0, |path| path.len());
+                    .pop_if(|path| current.depth() > 0 && path.name() == current.name())
+                    .map_or(0, |path| path.bytes());
                 self.pair(self.tables.current.clone(), &mut events)
             }
             Some(kind) => {
@@ -113,32 +112,34 @@ impl Reader<'_, '_> {
 
     #[seeded_bug(FileBug::FirstElementWins, length - 1 => if is_last { _ } else { 0 })]
     fn header(&mut self, names: &[String], is_element: bool) -> Result<()> {
-        self.builder.options.check_nesting(names.len())?;
+        self.sink.state().options.check_nesting(names.len())?;
         let tables = &mut self.tables;
         let hasher = tables.parents.hasher().clone();
-        let mut path: Option<Vec<u8>> = None;
+        let mut path = Path::default();
         for (position, name) in names.iter().enumerate() {
             let is_last = position + 1 == names.len();
-            tables
-                .parents
-                .extend(path.as_ref().map(|parent| hasher.hash_one(parent)));
-            let named = child(path, name)?;
-            if is_last && is_element {
-                *tables.lengths.entry(hasher.hash_one(&named)).or_default() += 1;
+            if position > 0 {
+                tables.parents.insert(hasher.hash_one(path.name()));
             }
-            path = Some(match tables.lengths.get(&hasher.hash_one(&named)) {
-                Some(length) => below(&named, (length - 1).to_string())?,
-                None => named,
-            });
+            path = path.entry(name, Leaf::Text)?;
+            if is_last && is_element {
+                *tables.lengths.entry(hasher.hash_one(path.name())).or_default() += 1;
+            }
+            if let Some(length) = tables.lengths.get(&hasher.hash_one(path.name())) {
+                path = path.element(length - 1)?;
+            }
         }
-        let path = tables.current.insert(path.unwrap_or_default());
-        if !tables.defined.insert(hasher.hash_one(&*path)) {
-            return Err(Error::other(format!("the table {} occurs twice", quote(path))));
+        if !tables.defined.insert(hasher.hash_one(path.name())) {
+            return Err(Error::other(format!(
+                "the table {} occurs twice",
+                quote(path.name())
+            )));
         }
-        tables.empty_bytes += path.len();
+        tables.empty_bytes += path.bytes();
         tables.empty.push(path.clone());
-        let bytes = tables.empty_bytes + 32 * tables.empty.len() + 16 * tables.parents.len();
-        match bytes <= self.builder.options.held_bytes_max {
+        tables.current = path;
+        let bytes = tables.empty_bytes + 16 * tables.parents.len();
+        match bytes <= self.sink.state().options.held_bytes_max {
             true => Ok(()),
             false => Err(Error::other("the file has too many tables")),
         }
@@ -152,40 +153,41 @@ impl Reader<'_, '_> {
             .collect()
     }
 
-    fn pair(&mut self, table: Option<Vec<u8>>, events: &mut Events) -> Result<()> {
+    fn pair(&mut self, table: Path, events: &mut Events) -> Result<()> {
         let names = self.names(events)?;
         if names.len() > 1 {
-            self.builder.options.check_nesting(names.len())?;
+            self.sink.state().options.check_nesting(names.len())?;
         }
         let path = names
             .iter()
-            .try_fold(table, |path, name| child(path, name).map(Some))?;
-        self.value(&path.unwrap_or_default(), events)
+            .try_fold(table, |path, name| path.entry(name, Leaf::Text))?;
+        self.value(&path, events)
     }
 
-    fn value(&mut self, path: &[u8], events: &mut Events) -> Result<()> {
+    fn value(&mut self, path: &Path, events: &mut Events) -> Result<()> {
         let first = events
             .next()
             .ok_or_else(|| syntax_error("the value is missing"))?;
         if first.kind() == EventKind::Scalar {
             let text = self.text(first)?;
-            return self.builder.plain(path, text.as_bytes());
+            let leaf = first.encoding().map_or(Leaf::Literal, |_| Leaf::Text);
+            return self.sink.leaf(path, text.as_bytes(), leaf);
         }
-        self.builder.options.check_nesting(0)?;
+        self.sink.state().options.check_nesting(0)?;
         let mut count: u64 = 0;
         loop {
             match events.as_slice().first().map(Event::kind) {
                 None | Some(EventKind::ArrayClose | EventKind::InlineTableClose) => break,
-                Some(EventKind::SimpleKey) => self.pair(Some(path.to_vec()), events)?,
-                Some(_) => self.value(&below(path, count.to_string())?, events)?,
+                Some(EventKind::SimpleKey) => self.pair(path.clone(), events)?,
+                Some(_) => self.value(&path.element(count)?, events)?,
             }
             count += 1;
         }
         events.next();
-        if count == 0 {
-            self.builder.plain(path, b"")
-        } else {
-            Ok(())
+        match (count, first.kind()) {
+            (0, EventKind::ArrayOpen) => self.sink.leaf(path, b"", Leaf::EmptyList),
+            (0, _) => self.sink.leaf(path, b"", Leaf::EmptyMapping),
+            _ => Ok(()),
         }
     }
 
@@ -225,12 +227,8 @@ impl Reader<'_, '_> {
 
     fn move_to(&mut self, offset: usize) {
         if let Some(passed) = self.source.input().as_bytes().get(self.offset..offset) {
-            self.builder.line += passed.iter().filter(|byte| **byte == b'\n').count() as u64;
+            self.sink.state().line += passed.iter().filter(|byte| **byte == b'\n').count() as u64;
             self.offset = offset;
         }
     }
-}
-
-fn child(parent: Option<Vec<u8>>, name: &str) -> Result<Vec<u8>> {
-    parent.map_or_else(|| Ok(name.into()), |parent| below(&parent, name))
 }

@@ -8,9 +8,9 @@ use std::collections::HashMap;
 use std::io::{Error, Read, Result};
 use std::ops::Range;
 
-pub(super) struct Events<'a> {
+pub(crate) struct Events<'a> {
     parser: Parser<'a>,
-    options: &'a Options,
+    options: Options,
     /// The events of anchored nodes, without aliases.
     recorded: Vec<Event>,
     anchors: HashMap<String, Range<usize>>,
@@ -24,7 +24,7 @@ pub(super) struct Events<'a> {
 }
 
 impl<'a> Events<'a> {
-    pub(super) fn new(input: &'a mut dyn Read, options: &'a Options) -> Events<'a> {
+    pub(crate) fn new(input: &'a mut dyn Read, options: Options) -> Events<'a> {
         Events {
             parser: Parser::new(input, options.value_bytes_max as u64 / 2 * 3),
             options,
@@ -39,34 +39,31 @@ impl<'a> Events<'a> {
     }
 
     /// Returns the line of the last event or error.
-    pub(super) fn line(&self) -> u64 {
+    pub(crate) fn line(&self) -> u64 {
         self.parser.line
     }
 
     #[seeded_bug(FileBug::FirstAnchorWins, self.anchors.insert(..) => {
         Some(self.anchors.entry(name).or_insert(start..self.recorded.len()).clone())
     })]
-    pub(super) fn event(&mut self) -> Result<Event> {
+    pub(crate) fn event(&mut self) -> Result<Event> {
         let mut event = self.resolved()?;
-        if let Some(name) = event.anchor.take() {
-            if event.kind == Kind::Empty {
-                return Err(Error::other(
-                    "& starts an anchor, so the value is missing; quote text that begins with &",
-                ));
-            }
+        // An alias must not define the anchors of its node again.
+        let anchor = event.anchor.take();
+        if let Some(name) = anchor.clone() {
             self.recorded_bytes += name.len();
             self.open.push((name, self.depth, self.recorded.len()));
         }
         self.depth = depth_after(self.depth, &event);
         check_depth(self.depth)?;
         if !self.open.is_empty() {
-            hold(&mut self.recorded_bytes, &event, self.options)?;
+            hold(&mut self.recorded_bytes, &event, &self.options)?;
             self.recorded.push(event.clone());
         }
         if let Some((name, _, start)) = self.open.pop_if(|(_, depth, _)| *depth == self.depth) {
             self.anchors.insert(name, start..self.recorded.len());
         }
-        Ok(event)
+        Ok(Event { anchor, ..event })
     }
 
     fn resolved(&mut self) -> Result<Event> {
@@ -95,7 +92,7 @@ impl<'a> Events<'a> {
     }
 }
 
-pub(super) fn depth_after(depth: usize, event: &Event) -> usize {
+pub(crate) fn depth_after(depth: usize, event: &Event) -> usize {
     match event.kind {
         Kind::Mapping | Kind::List => depth + 1,
         Kind::Close => depth.saturating_sub(1),
@@ -104,7 +101,7 @@ pub(super) fn depth_after(depth: usize, event: &Event) -> usize {
 }
 
 /// Adds the memory of an event to `bytes`.
-pub(super) fn hold(bytes: &mut usize, event: &Event, options: &Options) -> Result<()> {
+pub(crate) fn hold(bytes: &mut usize, event: &Event, options: &Options) -> Result<()> {
     *bytes += size_of::<Event>() + text_bytes(event);
     if *bytes <= options.held_bytes_max {
         Ok(())

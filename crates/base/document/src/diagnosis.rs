@@ -2,24 +2,23 @@
 
 use crate::format::{ASSIGNMENT_ADVICE, Format, is_assignment, is_word};
 use crate::lines::beginnings;
-use crate::syntax::{END, KEYS};
 use std::io::{BufRead, Error, ErrorKind};
 
-pub(crate) const CONFLICT: &str = "this is a git conflict marker; resolve the conflict first";
+pub const CONFLICT: &str = "this is a git conflict marker; resolve the conflict first";
 pub(crate) const FULL_WIDTH: &str = "the full-width ： or ＝ must be an ASCII : or =";
 pub(crate) const NO_SPACE: &str =
     "the colon after a name needs a space behind it; quote the text if it is a value";
 
 /// Returns an error whose cause [`explain`] looks for.
-pub(crate) fn syntax_error(message: impl Into<String>) -> Error {
+pub fn syntax_error(message: impl Into<String>) -> Error {
     Error::new(ErrorKind::InvalidData, message.into())
 }
 
-pub(crate) fn at_line(number: u64, message: impl std::fmt::Display) -> Error {
+pub fn at_line(number: u64, message: impl std::fmt::Display) -> Error {
     Error::other(format!("line {number}: {message}"))
 }
 
-pub(crate) fn is_conflict_marker(line: &str) -> bool {
+pub fn is_conflict_marker(line: &str) -> bool {
     ["<<<<<<<", ">>>>>>>", "|||||||"].contains(&line.split(' ').next().unwrap_or_default())
 }
 
@@ -38,7 +37,7 @@ pub(crate) fn lacks_space(line: &str) -> bool {
 }
 
 /// Adds the line to an error, or replaces it with a better one.
-pub(crate) fn explain(text: &mut dyn BufRead, format: Format, number: u64, error: &Error) -> Error {
+pub fn explain(text: &mut dyn BufRead, format: Format, number: u64, error: &Error) -> Error {
     let (mut previous, mut found) = ((0, String::new()), None);
     for (at, line) in beginnings(text) {
         if is_conflict_marker(&line) {
@@ -59,6 +58,7 @@ pub(crate) fn explain(text: &mut dyn BufRead, format: Format, number: u64, error
 
 fn punctuation_slip(line: &str) -> Option<&'static str> {
     let outside_quotes: String = line.split('"').step_by(2).collect();
+    let outside_quotes = outside_quotes.split(['/', '#']).next()?;
     if outside_quotes.contains(['：', '＝']) {
         Some(FULL_WIDTH)
     } else if outside_quotes.contains(['“', '”', '，']) {
@@ -83,10 +83,11 @@ fn yaml_slip((before, previous): (u64, &str), (at, line): (u64, &str)) -> Option
     if let Some(cause) = name_slip(previous).filter(|_| indentation(previous) <= indentation(line)) {
         return Some(at_line(before, cause));
     }
-    if previous.starts_with(END) {
+    // The last line of an export.
+    if previous.starts_with("quorate-end") {
         return Some(at_line(
             at,
-            format!("keys belong under {KEYS}, before the line with {END}"),
+            "keys belong under quorate-keys, before the line with quorate-end",
         ));
     }
     let entry = line.trim_start();
@@ -118,19 +119,9 @@ fn yaml_slip((before, previous): (u64, &str), (at, line): (u64, &str)) -> Option
     Some(at_line(at, cause))
 }
 
-/// Checks the lines, in ascending order, on which YAML has no value. In `colour: #fff`, that was not meant.
-pub(crate) fn check_empty_values(text: &mut dyn BufRead, numbers: &[u64]) -> Result<(), Error> {
-    let lines = beginnings(text).take(numbers.last().map_or(0, |last| *last as usize));
-    for (at, line) in lines.filter(|(at, _)| numbers.binary_search(at).is_ok()) {
-        if line
-            .split_once(" #")
-            .is_some_and(|(_, rest)| is_word(rest.split(" #").next().unwrap_or_default()))
-        {
-            return Err(at_line(
-                at,
-                "# starts a comment, so the value is missing; quote it, or write \"\" for an empty one",
-            ));
-        }
-    }
-    Ok(())
+/// Returns the beginning of a name in quotes.
+pub(crate) fn quote(name: &[u8]) -> String {
+    let (start, rest) = name.split_at(name.len().min(200));
+    let more = if rest.is_empty() { "" } else { "..." };
+    format!("{:?}{more}", String::from_utf8_lossy(start))
 }

@@ -7,18 +7,21 @@ use std::ffi::{CStr, c_void};
 use std::io::{Error, Read, Result};
 use std::mem::MaybeUninit;
 
+/// Returns the next event.
+pub type Source<'a> = dyn FnMut() -> Result<Event> + 'a;
+
 #[derive(Clone)]
-pub(super) struct Event {
-    pub(super) kind: Kind,
+pub struct Event {
+    pub kind: Kind,
     /// The text of a scalar, or the name in an alias.
-    pub(super) text: String,
-    pub(super) tag: Option<String>,
-    pub(super) anchor: Option<String>,
-    pub(super) line: u64,
+    pub text: String,
+    pub tag: Option<String>,
+    pub(crate) anchor: Option<String>,
+    pub line: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub enum Kind {
     /// A scalar without quotes.
     Plain,
     /// A scalar in quotes, or a block of text.
@@ -33,11 +36,11 @@ pub(super) enum Kind {
     End,
 }
 
-pub(super) struct Parser<'a> {
+pub(crate) struct Parser<'a> {
     /// Owned. A raw pointer, because libyaml keeps a pointer to the input.
     state: *mut State<'a>,
     /// Line of the last event or error.
-    pub(super) line: u64,
+    pub(crate) line: u64,
     /// The most that one event may read. libyaml holds a whole scalar in memory.
     event_bytes_max: u64,
 }
@@ -71,7 +74,7 @@ impl Input<'_> {
 }
 
 impl<'a> Parser<'a> {
-    pub(super) fn new(input: &'a mut dyn Read, event_bytes_max: u64) -> Self {
+    pub(crate) fn new(input: &'a mut dyn Read, event_bytes_max: u64) -> Self {
         let state = Box::into_raw(Box::new(State {
             parser: MaybeUninit::uninit(),
             input: Input {
@@ -95,7 +98,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Returns the next event, without the borders of documents.
-    pub(super) fn event(&mut self) -> Result<Event> {
+    pub(crate) fn event(&mut self) -> Result<Event> {
         // SAFETY: `state` is valid, and libyaml is not running.
         unsafe { (*self.state).input.text.set_limit(self.event_bytes_max) };
         // SAFETY: `new` has initialized the parser, and `&mut self` makes the access exclusive.
