@@ -1,4 +1,4 @@
-//! Lists the latest revisions that changed a prefix. A watch replays them, which works with etcd too.
+//! Lists the latest changes of a prefix that a rollback can undo. A watch replays them, which works with etcd too.
 
 use super::session::{OTHER_SOURCES, is_json, probe, rollback_command};
 use super::time::History;
@@ -10,13 +10,14 @@ use crate::replay::Replay;
 use crate::{go, progress};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
+use client::pb::etcdserverpb::RangeRequest;
 use client::pb::mvccpb::KeyValue;
 use client::pb::quorate::attribution::v1::{Author, AuthorsRequest, KeyRevision, author::Kind};
 use client::pb::quorate::console::v1::RevisionTime;
 use client::{Client, kv};
 use model::KeyRange;
 use serde_json::json;
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 
 /// Revisions that are searched first. The whole history can be gigabytes.
 const FIRST_WINDOW: i64 = 1000;
@@ -38,7 +39,7 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
     let client = context.client().await?;
     let range = KeyRange::prefix(prefix.clone());
     let line = |elapsed: std::time::Duration| format!("Searching the history: {} s", elapsed.as_secs());
-    let (mut rows, compacted) = progress::during(search(&client, &range, limit), line).await?;
+    let (mut rows, compacted) = progress::during(undoable(&client, &range, limit), line).await?;
     let mut history = History::new(&client);
     for row in &mut rows {
         // etcd has no times, and the list is useful without them.
@@ -79,7 +80,7 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
             newest.revision
         ))?;
     } else {
-        print_line("The history has no changes under this prefix.")?;
+        print_line("The history has no changes under this prefix that can be undone.")?;
     }
     if rows.len() == limit {
         print_error!("There may be older changes. Use --limit to get them.");
@@ -89,15 +90,52 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
     Ok(())
 }
 
+/// Like [`search`], without rows for keys that have got a lease since, which a rollback skips too.
+async fn undoable(client: &Client, range: &KeyRange, limit: usize) -> client::Result<(Vec<Row>, i64)> {
+    let mut leased = HashSet::new();
+    loop {
+        let (rows, compacted) = search(client, range, limit, &leased).await?;
+        let known = leased.len();
+        for row in &rows {
+            let key = Bytes::copy_from_slice(&row.first_key);
+            let request = RangeRequest {
+                key,
+                ..Default::default()
+            };
+            for found in client.range(request).await?.kvs {
+                let found = kv::key_value(&found)?;
+                leased.extend((found.lease != 0).then_some(found.key));
+            }
+        }
+        if leased.len() == known {
+            return Ok((rows, compacted));
+        }
+    }
+}
+
+/// Returns whether a rollback to the revision before an event changes its key, provided that the key has no lease now.
+fn is_undoable(event: &kv::Event) -> bool {
+    let after = Some(&event.kv).filter(|kv| kv.version != 0);
+    match &event.prev_kv {
+        None => event.kv.lease == 0,
+        Some(before) => before.lease == 0 && after.is_none_or(|kv| kv.lease != 0 || kv.value != before.value),
+    }
+}
+
 /// Returns the newest rows first, and the compacted revision if the search has reached it.
-async fn search(client: &Client, range: &KeyRange, limit: usize) -> client::Result<(Vec<Row>, i64)> {
+async fn search(
+    client: &Client,
+    range: &KeyRange,
+    limit: usize,
+    skipped: &HashSet<Bytes>,
+) -> client::Result<(Vec<Row>, i64)> {
     let mut last = revision(&client.range(probe(range)).await?.header);
     let mut rows = Vec::new();
     let mut compacted = 0;
     let mut window = FIRST_WINDOW;
     while rows.len() < limit && last > compacted.max(1) {
         let base = (last - window).max(compacted).max(1);
-        match replay(client, range, base, last, limit - rows.len()).await {
+        match replay(client, range, base, last, limit - rows.len(), skipped).await {
             Err(client::Error::WatchEnded(end)) if end.compact_revision > compacted => {
                 compacted = end.compact_revision
             }
@@ -118,11 +156,13 @@ async fn replay(
     base: i64,
     last: i64,
     limit: usize,
+    skipped: &HashSet<Bytes>,
 ) -> client::Result<VecDeque<Row>> {
-    let mut replay = Replay::begin(client, range, base..=last, false).await?;
+    let mut replay = Replay::begin(client, range, base..=last, true).await?;
     let mut rows = VecDeque::<Row>::new();
-    while let Some(kv::Event { kv, .. }) = replay.event().await? {
-        if kv.mod_revision == base {
+    while let Some(event) = replay.event().await? {
+        let kv = &event.kv;
+        if kv.mod_revision == base || !is_undoable(&event) || skipped.contains(&kv.key) {
             continue;
         }
         if rows.front().is_none_or(|row| row.revision != kv.mod_revision) {
@@ -133,7 +173,7 @@ async fn replay(
             });
             rows.truncate(limit);
         }
-        rows[0].add(&kv);
+        rows[0].add(kv);
     }
     Ok(rows)
 }

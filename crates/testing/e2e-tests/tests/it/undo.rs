@@ -102,7 +102,7 @@ async fn small_prefix(it: &Fixture) {
     it.check("export app/ -o app.yaml", 0, "Skipped 1 key with a lease");
     it.check("del --prefix app/", 0, "3");
 
-    let list = it.check("rollback app/", 0, "0        0        3  \"app/a\"");
+    let list = it.check("rollback app/", 0, "0        0        2  \"app/a\"");
     let rollback = suggestion(&list);
     let unconfirmed = it.check(rollback, 1, "not confirmed");
     it.check(
@@ -160,12 +160,38 @@ async fn large_prefix(it: &Fixture) {
     it.check("import app.json --prune -w json", 0, "\"written\":1}");
 }
 
+/// Fault: the list suggests a rollback that changes nothing.
+async fn changes_that_cannot_be_undone(it: &Fixture) {
+    let lease = it
+        .cluster
+        .client()
+        .await
+        .lease_grant(600, None)
+        .await
+        .unwrap()
+        .id();
+    for line in [
+        "put shop/color blue",
+        "put shop/color wrong",
+        "put shop/color wrong",
+        "put shop/instance a",
+        &format!("put shop/instance b --lease={lease:x}"),
+        "lock shop/report true",
+    ] {
+        it.check(line, 0, "");
+    }
+    let list = it.check("rollback shop/ --limit=1", 0, "shop/color");
+    it.check(&format!("{} --yes", suggestion(&list)), 0, "");
+    it.check("get shop/color", 0, "blue");
+}
+
 /// Fault: a rollback revives a lock or overwrites a concurrent write, or a command that it prints does not work.
 #[tokio::test(flavor = "multi_thread")]
 async fn prefixes_are_rolled_back_exported_and_imported() {
     let it = Fixture::new(Setup::default().flag("--bcrypt-cost=4").start(1).await);
     small_prefix(&it).await;
     large_prefix(&it).await;
+    changes_that_cannot_be_undone(&it).await;
     for line in [
         "user add root:secret",
         "user add ada:secret",
