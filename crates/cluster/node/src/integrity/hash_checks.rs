@@ -15,6 +15,9 @@ use std::time::Duration;
 /// Timeout of a request for the hash of a member.
 const PEER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Longest wait for the first check, so that members that restart more often than the interval are compared too.
+const FIRST_WAIT_MAX: Duration = Duration::from_secs(10 * 60);
+
 /// Periodic corruption checks of the leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct CorruptionChecks {
@@ -70,15 +73,16 @@ async fn repeat<M: Default>(
     interval: Duration,
     check: impl AsyncFn(&NodeInner, &mut M),
 ) {
-    let mut state = M::default();
+    let (mut state, mut pause) = (M::default(), interval.min(FIRST_WAIT_MAX));
     loop {
         tokio::select! {
             biased;
-            () = tokio::time::sleep(interval) => {}
+            () = tokio::time::sleep(pause) => {}
             () = node.stopping() => return,
         }
         if node.leadership.leading_term().is_some() {
             check(&node, &mut state).await;
+            pause = interval;
         }
     }
 }
