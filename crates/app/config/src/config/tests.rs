@@ -25,6 +25,14 @@ fn auto_compaction_retention_is_parsed_by_mode() {
         mode("--auto-compaction-retention 5m"),
         AutoCompaction::Periodic(Duration::from_secs(300))
     );
+    assert_eq!(
+        mode("--auto-compaction-retention 7d"),
+        mode("--auto-compaction-retention 168")
+    );
+    let backup = config("--backup-destination /backup --backup-retention 2d")
+        .unwrap()
+        .backup;
+    assert_eq!(backup.unwrap().retention, Duration::from_secs(48 * 3600));
     let revisions = mode("--auto-compaction-mode revision --auto-compaction-retention 1000");
     assert_eq!(revisions, AutoCompaction::Revisions(1000));
 }
