@@ -7,6 +7,7 @@ use crate::counts::copies::CountHistory;
 use crate::counts::index::KeyCountIndex;
 use crate::counts::index_rows;
 use crate::counts::page_cache::PageCountCache;
+use crate::counts::size_split::{LiveSize, PublishedSplit};
 use crate::format::meta::{CompactionProgress, STORE_META_KEY, StoreMeta};
 use crate::history::index::HistoryIndex;
 use crate::maintenance::hash_cache::HashCache;
@@ -39,6 +40,7 @@ pub(crate) struct Shared {
     pub loader: Mutex<CacheLoader>,
     pub allows_newest_format: AtomicBool,
     pub revision_bytes_max: AtomicUsize,
+    pub split: PublishedSplit,
     format: AtomicU8,
     allocated: AtomicU64,
     in_use: AtomicU64,
@@ -66,6 +68,7 @@ pub(crate) struct WriterState {
     pub older_views: Vec<Weak<()>>,
     /// Batches of the next commit that the backend already has. Until that commit, no view may be published.
     pub spilled: u64,
+    pub live: LiveSize,
     can_purge: bool,
 }
 
@@ -85,6 +88,7 @@ impl Store {
             loader: Mutex::default(),
             allows_newest_format: AtomicBool::new(false),
             revision_bytes_max: AtomicUsize::new(usize::MAX),
+            split: PublishedSplit::default(),
             format: AtomicU8::new(0),
             allocated: AtomicU64::new(0),
             in_use: AtomicU64::new(0),
@@ -179,6 +183,7 @@ impl Shared {
         self.row_cache_bytes
             .store(state.backend.cached_bytes() as u64, Ordering::Relaxed);
         self.in_use.store(state.in_use(), Ordering::Relaxed);
+        self.split.set(state.live, state.in_use());
         self.finished_compact_revision
             .store(state.compaction.finished.0, Ordering::Release);
     }
@@ -226,6 +231,7 @@ impl WriterState {
             pin,
             older_views: Vec::new(),
             spilled: 0,
+            live: LiveSize::default(),
             can_purge,
         };
         Ok((state, view))

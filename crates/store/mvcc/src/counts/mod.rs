@@ -3,6 +3,8 @@
 pub(crate) mod copies;
 pub(crate) mod index;
 pub(crate) mod index_rows;
+mod live_size;
 pub(crate) mod page_cache;
 pub(crate) mod range_count;
+pub(crate) mod size_split;
 pub(crate) mod usage;

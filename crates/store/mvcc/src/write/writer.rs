@@ -73,6 +73,8 @@ pub struct Writer {
     pub(super) imported: Imported,
     /// Changes of live keys, if they are counted, and the request to do so.
     usage: Option<(UsageChanges, Arc<Vec<Bytes>>)>,
+    /// What the uncommitted changes add to the accounted size of the live keys.
+    live_change: i64,
     pub(super) failed: bool,
 }
 
@@ -105,6 +107,7 @@ impl Writer {
             large: None,
             imported: Imported::default(),
             usage: None,
+            live_change: 0,
             failed: false,
         }
     }
@@ -351,6 +354,7 @@ impl Writer {
         });
         let has_written = meta.revision != state.meta.revision;
         (state.meta, state.floor) = (meta, self.floor);
+        state.live.change += std::mem::take(&mut self.live_change);
         if has_written {
             failpoint::point!("beforeWritebackBuf");
         }
@@ -452,7 +456,10 @@ impl Writer {
                 .add(&encoded.key, i64::from(is_live) - i64::from(was_live))?;
             self.touched.insert(fence);
         }
-        self.meta.written += Sizes::of_version(encoded.kv.len() as u64);
+        let size = Sizes::of_version(encoded.kv.len() as u64);
+        self.meta.written += size;
+        self.live_change += if is_live { size as i64 } else { 0 };
+        self.live_change -= replaced.map_or(0, |version| Sizes::of_version(version.kv_len) as i64);
         if let Some((usage, _)) = &mut self.usage {
             let before = replaced.map(|version| version.kv_len);
             usage.record(&encoded.key, before, encoded.kv.len() as u64, is_live);

@@ -70,3 +70,45 @@ fn counted_changes_lead_from_one_usage_to_the_next() {
     fixture.put("b", "1");
     assert!(!fixture.view().usage_changes().unwrap().is_same_count(last));
 }
+
+/// Catches a live size that drifts from what a full compaction leaves, or that outlives its backend.
+#[test]
+fn the_live_size_is_what_a_full_compaction_leaves() {
+    let mut fixture = Fixture::new();
+    fixture.put("a", "before the restart");
+    fixture.put("b", "");
+    fixture.put("c", "deleted");
+    fixture.delete("c");
+    fixture.flush();
+    fixture.crash(0);
+    fixture.put("a", "before the measurement");
+    fixture.store.measure_live_size(&|| true).unwrap();
+    assert_eq!(fixture.store.live_and_history_size(), None);
+    fixture.store.measure_live_size(&|| false).unwrap();
+
+    fixture.put("c", "again");
+    fixture.delete("b");
+    // The second request is written in pieces.
+    for bytes_max in [usize::MAX, 1] {
+        fixture.store.limit_revision_bytes(bytes_max);
+        let mut tx = fixture.writer.begin();
+        tx.put(bytes("d"), bytes("1"), 7).unwrap();
+        tx.delete_range(&KeyRange::From(bytes("c"))).unwrap();
+        tx.put(bytes("d"), bytes("a longer value"), 0).unwrap();
+        tx.finish();
+        fixture.writer.commit().unwrap();
+        fixture.writer.take_large_revision();
+    }
+    fixture.store.limit_revision_bytes(usize::MAX);
+    let last = fixture.put("e", "1");
+    let (live, history) = fixture.store.live_and_history_size().unwrap();
+    assert_eq!(live + history, fixture.store.sizes().in_use);
+    assert!(history > 0);
+    fixture.compact(last);
+    assert_eq!(fixture.store.sizes().in_use, live);
+    assert_eq!(fixture.store.live_and_history_size(), Some((live, 0)));
+
+    let other = std::sync::Arc::new(MemoryBackend::new());
+    fixture.writer.restore(other).unwrap();
+    assert_eq!(fixture.store.live_and_history_size(), None);
+}
