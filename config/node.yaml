@@ -221,6 +221,9 @@ audit:
 # revisions in `revision` mode. 0 keeps all history until a client compacts it.
 auto-compaction-mode: periodic
 auto-compaction-retention: "0"
+# Discard the oldest history when the store is nearly full, even if it is younger than the retention. Only current data can
+# then exceed the quota. Use the same value on all members.
+compact-when-full: false
 # The number of revisions to delete per batch, and the pause between batches. 0 means 1000 revisions and 10 ms. Batches grow
 # up to 16 times larger under write load.
 compaction-batch-limit: 0

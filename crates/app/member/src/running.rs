@@ -167,6 +167,9 @@ impl Running {
         node.raft().set_one_round_trip(config.one_round_trip);
         node.raft().set_auto_handover(config.auto_handover);
         node.raft().accept_log_loss(config.accepted_log_loss);
+        if config.compact_when_full {
+            node.compact_when_full();
+        }
         crate::data::log_disk::keep_extra_segments(config, &node);
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         node.limit_password_checks(config.password_checks_max.unwrap_or((cores / 2).clamp(2, 16)));

@@ -109,6 +109,8 @@ pub use requests::caller::Caller;
 pub use requests::patience::Patience;
 pub use requests::stats::RequestStats;
 pub use requests::traces::with_span;
+#[doc(hidden)]
+pub use space::CompactionBug;
 pub use space::log_retention::DiskSpace;
 pub use space::quotas::{Quota, QuotaScope};
 #[doc(hidden)]

@@ -46,7 +46,8 @@ const KNOWN: &[(&str, &str)] = &[
     ),
     (
         "etcdserver: mvcc: database space exceeded",
-        "The store has reached its quota: 'quoratectl top' shows how much of it is old revisions, and what to do.",
+        "The store has reached its quota: 'quoratectl top' shows how much of it is old revisions, and what to do. \
+         Members with the setting compact-when-full discard old revisions by themselves.",
     ),
 ];
 

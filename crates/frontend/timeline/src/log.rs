@@ -32,6 +32,7 @@ const MESSAGES: &[(&str, Kind, bool, &str)] = &[
     ("forcing a new cluster with this member only", Repair, true, "Was forced to form a new cluster alone."),
     ("rejected a client's credentials", Availability, true, rejections::NAMED),
     ("rejected the credentials of further clients", Availability, true, rejections::UNNAMED),
+    ("compacting the oldest history to stay within the quota", Disk, true, "Discards the oldest history to stay within the quota."),
     ("created snapshot for follower", Snapshot, false, "Created a snapshot at index {index} for a member that is behind."),
     ("applied snapshot", Snapshot, false, "Replaced its data with the leader's snapshot at index {index}."),
     ("uploaded a base snapshot", Backup, false, "Uploaded a base snapshot at revision {revision}."),

@@ -105,6 +105,8 @@ pub struct Config {
     pub replacement: Option<membership::ReplacementPolicy>,
     /// Compaction that the leader starts by itself.
     pub auto_compaction: AutoCompaction,
+    /// Discard the oldest history when the store is nearly full.
+    pub compact_when_full: bool,
     /// Revisions that physical compaction deletes before it pauses.
     pub compaction_batch: usize,
     /// Length of that pause.
@@ -302,6 +304,7 @@ impl Config {
             replica: values.replica,
             replacement: crate::sections::replacement::policy(&values)?,
             auto_compaction: derived::auto_compaction(&values, &mut warnings)?,
+            compact_when_full: values.compact_when_full,
             compaction_batch: or(values.compaction_batch_limit.max(0) as usize, 1000),
             corrupt_check_interval: values.corrupt_check_time,
             compact_hash_check_interval: values.compact_hash_check_time,

@@ -272,9 +272,11 @@ flags! {
 
     "Compaction" {
         "auto-compaction-retention" Text, "VALUE", "0" => Full,
-            "How much history to keep: a duration such as 30m or 8 (hours), or a number of revisions [keep everything]";
+            "How much history to keep: a duration such as 30m, 7d or 8 (hours), or a number of revisions [keep everything]";
         "auto-compaction-mode" Word(&["periodic", "revision"]), "", "periodic" => Full,
             "Whether the retention is a duration or a number of revisions";
+        "compact-when-full" Bool, "", "false" => Full,
+            "Discard the oldest history when the store is nearly full, so that only current data can exceed the quota";
         "compaction-batch-limit" Signed, "N", "0" => Full,
             "Revisions to delete per batch. Batches grow up to 16 times larger under write load [1000]";
         "compaction-sleep-interval" Duration, "TIME", "0s" => Full,

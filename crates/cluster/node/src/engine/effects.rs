@@ -160,6 +160,11 @@ impl EffectRunner {
         if raise_no_space {
             node.request_no_space_alarm();
         }
+        if node.is_near_history_limit() {
+            node.wakeups
+                .compact_when_full
+                .wake_by(node.clock.now() + SOON / 10);
+        }
         if compact {
             node.wakeups.compaction.wake();
             node.wakeups.watch.wake();

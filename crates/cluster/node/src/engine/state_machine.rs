@@ -153,7 +153,10 @@ impl NodeStateMachine {
             let created = Some(self.machine.revision()).filter(|revision| *revision > before);
             self.node.ledger.lock().applied(&command, created);
         }
-        applied.over_quota = applied.over_quota && !is_replayed && self.node.enforces_quota();
+        applied.over_quota = applied.over_quota
+            && !is_replayed
+            && self.node.lacks_room(apply::quota::cost(&command.request))
+            && self.node.enforces_quota();
         if matches!(applied.result, Err(Rejection::NoSpace)) {
             // The API server may use a replica, which cannot compact for it.
             let principal = auth::Principal {

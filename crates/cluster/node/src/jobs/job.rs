@@ -132,6 +132,8 @@ wakeups! {
     flush,
     /// A write exceeded the quota.
     no_space,
+    /// The setting was switched on, or a nearly full store was written.
+    compact_when_full,
     /// Damage was found.
     integrity,
     /// The regular verification was switched on.

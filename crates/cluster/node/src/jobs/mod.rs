@@ -1,5 +1,6 @@
 //! Background jobs. Each is a [`Job`], which threads run in production and the simulator runs in tests.
 
+mod compact_when_full;
 mod compaction;
 pub(crate) mod defragment;
 mod flush;
@@ -81,6 +82,7 @@ pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
     let compaction = compaction::Compaction::new(shared.clone());
     let verification = Verification::new(shared.clone(), !node.single_threaded);
     let retention = log_retention::LogRetention::new(shared.clone());
+    let when_full = compact_when_full::CompactWhenFull::new(node.clone());
     let mut jobs = vec![
         ScheduledJob::new("leases", &wakeups.leases, leases).with_fallback(),
         ScheduledJob::new("watch", &wakeups.watch, watch::WatchCatchUp::new(shared.clone())).with_fallback(),
@@ -91,6 +93,7 @@ pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
         ScheduledJob::new("verification", &wakeups.verification, verification),
         ScheduledJob::new("snapshots", &wakeups.snapshots, SnapshotSender(shared.clone())),
         ScheduledJob::new("log-retention", &wakeups.log_retention, retention),
+        ScheduledJob::new("history-limit", &wakeups.compact_when_full, when_full),
     ];
     if node.options.quota_bytes.is_some() || node.options.space.alarm_clear_delay.is_some() {
         let job = no_space_alarm::NoSpaceAlarm::new(node.clone());

@@ -2,6 +2,7 @@
 //! compacts the history for Kubernetes, which cannot do so itself.
 
 use super::job::{Job, NEVER};
+use super::space_warning::advice;
 use crate::GuestBug;
 use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
@@ -66,6 +67,7 @@ impl NoSpaceAlarm {
         tracing::warn!(
             quota = node.quota.bytes(),
             size = node.state.store.sizes().allocated,
+            advice = advice(node),
             "database space exceeded; raising NOSPACE alarm"
         );
         if let Err(error) = self.propose(AlarmAction::Activate, node.member) {
@@ -80,7 +82,7 @@ impl NoSpaceAlarm {
             return true;
         };
         let store = &self.node.state.store;
-        let (sizes, limit) = (store.sizes(), available_below(quota));
+        let (sizes, limit) = (self.node.counted_sizes(quota), available_below(quota));
         if sizes.in_use > limit {
             return false;
         }

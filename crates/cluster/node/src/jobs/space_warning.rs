@@ -45,6 +45,16 @@ impl Schedule {
     }
 }
 
+/// Returns what to do about a store that fills up.
+pub(super) fn advice(node: &Shared) -> &'static str {
+    match node.quota.compacts_when_full() {
+        true => "delete keys, or raise quota-backend-bytes",
+        false => {
+            "if old revisions take the space, set compact-when-full on all members; otherwise delete keys, or raise quota-backend-bytes"
+        }
+    }
+}
+
 impl SpaceWarning {
     pub fn new(node: Arc<Shared>, percent_min: u64) -> SpaceWarning {
         SpaceWarning {
@@ -78,6 +88,7 @@ impl SpaceWarning {
             "full-in" = time_left.map(|time| format!("{time:?}")),
             "most-written-prefixes" = prefixes.join(", "),
             "examined-changes" = examined,
+            advice = advice(&self.node),
             "database size is near its quota; writes beyond it are rejected"
         );
     }
@@ -88,7 +99,11 @@ impl Job for SpaceWarning {
         let Some(quota) = self.node.quota.bytes() else {
             return now + INTERVAL;
         };
-        let size = self.node.state.store.sizes().allocated;
+        let size = self.node.counted_sizes(quota).allocated;
+        if size == 0 {
+            // The live keys are being measured. The result must not look like growth.
+            return now + INTERVAL;
+        }
         self.growth.record(now, size);
         let time_left = self.growth.time_until(quota, now, size);
         let seconds = time_left.map_or(-1, |time| time.as_secs().min(i64::MAX as u64) as i64);

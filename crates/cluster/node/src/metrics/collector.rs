@@ -69,6 +69,7 @@ pub(crate) struct NodeCollector {
     node: Weak<NodeInner>,
     gauges: Gauges,
     seconds_until_full: IntGauge,
+    live_size: IntGauge,
     replica_lag: Gauge,
     quotas: QuotaGauges,
 }
@@ -124,6 +125,10 @@ impl NodeCollector {
             seconds_until_full: IntGauge::new(
                 "quorate_store_full_seconds",
                 "Seconds until the store reaches its quota if it grows as in the last hour. Missing if it does not grow.",
+            )?,
+            live_size: IntGauge::new(
+                "quorate_store_live_bytes",
+                "Size of the store without its history. Missing without compact-when-full.",
             )?,
             replica_lag: Gauge::new(
                 "quorate_replica_lag_seconds",
@@ -201,6 +206,7 @@ impl Collector for NodeCollector {
         [
             self.gauges.desc(),
             self.seconds_until_full.desc(),
+            self.live_size.desc(),
             self.replica_lag.desc(),
             self.quotas.desc(),
         ]
@@ -217,6 +223,10 @@ impl Collector for NodeCollector {
         if seconds >= 0 {
             self.seconds_until_full.set(seconds);
             all.extend(self.seconds_until_full.collect());
+        }
+        if let Some((live, _)) = node.state.store.live_and_history_size() {
+            self.live_size.set(live as i64);
+            all.extend(self.live_size.collect());
         }
         if let Some(lag) = node.replica_lag() {
             self.replica_lag.set(lag.as_secs_f64());

@@ -8,6 +8,8 @@ metrics! {
         version: IntGaugeVec = "etcd_server_version", ["server_version"];
         /// 1 for the id of this member, in hexadecimal.
         id: IntGaugeVec = "etcd_server_id", ["server_id"];
+        /// Compactions that this member has proposed because of compact-when-full.
+        compactions_when_full: IntCounter = "quorate_compactions_when_full_total";
         /// Space quota in bytes, -1 for none.
         quota: IntGauge = "etcd_server_quota_backend_bytes";
         /// Time to apply a committed request, by operation and outcome.

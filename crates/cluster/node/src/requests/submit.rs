@@ -137,11 +137,7 @@ impl NodeInner {
     }
 
     fn exceeds_quota(&self, request: &Request) -> bool {
-        let Some(quota) = self.quota.bytes() else {
-            return false;
-        };
-        let cost = quota::cost(request);
-        cost > 0 && self.state.store.sizes().allocated + cost >= quota && self.enforces_quota()
+        self.lacks_room(quota::cost(request)) && self.enforces_quota()
     }
 
     /// Rejects a key that the storage engine of a member cannot store: applying it would stop every member with that engine.

@@ -35,7 +35,7 @@ impl Shared {
     fn outgrown_quota(&self) -> Option<String> {
         let quota = self.quota.bytes().filter(|_| !self.quota.is_inherited())?;
         // Voters with the same quota exceed it a little too. They then serve reads and deletes, and so must this member.
-        let is_outgrown = self.state.store.sizes().in_use > quota.saturating_add(quota / 10)
+        let is_outgrown = self.counted_sizes(quota).in_use > quota.saturating_add(quota / 10)
             && !self.state.alarms().no_space();
         (is_outgrown && self.is_learner()).then(|| {
             format!("the data exceeds this learner's --quota-backend-bytes of {quota}; restart it with the quota of the voters")

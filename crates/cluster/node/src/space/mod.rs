@@ -2,6 +2,7 @@
 
 pub(crate) mod enforcement;
 pub(crate) mod growth;
+pub(crate) mod history_limit;
 pub(crate) mod log_retention;
 pub(crate) mod quotas;
 pub(crate) mod recovery;
@@ -28,5 +29,26 @@ seeded_bugs::declare! {
         CompactsTooMuch,
         /// A full store waits for the API server's next turn, although it has its key.
         IgnoresCompactorKey,
+    }
+}
+
+seeded_bugs::declare! {
+    /// Bugs in the compactions that members start by themselves, which the simulator must find.
+    #[non_exhaustive]
+    pub enum CompactionBug {
+        /// A burst of writes raises the alarm, although the store is full of history.
+        HistoryCounts,
+        /// Live keys never raise the alarm.
+        LiveKeysUnlimited,
+        /// A full store loses all its history.
+        DiscardsTooMuch,
+        /// A full store waits for a leader that has a larger quota.
+        OnlyLeaderCompacts,
+        /// A member discards the history of an etcd cluster because of a quota that it has only inherited.
+        CompactsBesideEtcd,
+        /// A restart makes the history young again.
+        AgesForgotten,
+        /// The history ages with the time of day.
+        AgesByWallClock,
     }
 }

@@ -218,7 +218,8 @@ impl Shared {
 
     pub fn store_space(&self) -> StoreSpace {
         StoreSpace {
-            quota: self.quota.bytes(),
+            // History that is discarded in time cannot fill the store, so it needs no limit for each tenant.
+            quota: self.quota.bytes().filter(|_| !self.quota.compacts_when_full()),
             in_use: self.state.store.sizes().in_use,
         }
     }

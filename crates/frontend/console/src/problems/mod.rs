@@ -302,7 +302,9 @@ fn check(member: &MemberOverview, status: &MemberStatus, health: Option<&MemberH
             .advice
             .insert_str(0, "After a restart or a new member, this ends by itself. ");
     }
-    let used = percent(status.db_in_use_bytes, status.db_quota_bytes);
+    // With `compact-when-full`, a store that is full of history is healthy.
+    let live = health.map(|health| health.live_bytes).filter(|live| *live > 0);
+    let used = percent(live.unwrap_or(status.db_in_use_bytes), status.db_quota_bytes);
     if used >= USED_PERCENT {
         let is_advised = found
             .kinds

@@ -17,8 +17,8 @@ pub(super) fn advice(status: Option<&MemberStatus>, health: Option<&MemberHealth
             size(quota)
         ),
         Some(history @ 0..) if history >= used / 4 => format!(
-            "Old revisions take {} of {}. Remove them with {compact}. Set `auto-compaction-retention` to keep them small. \
-             `quoratectl du` shows which prefixes they belong to. {warning}",
+            "Old revisions take {} of {}. Remove them with {compact}. To keep them from filling the store again, set \
+             `compact-when-full` on all members. `quoratectl du` shows which prefixes they belong to. {warning}",
             size(history),
             size(used)
         ),
@@ -30,7 +30,8 @@ pub(super) fn advice(status: Option<&MemberStatus>, health: Option<&MemberHealth
         ),
         _ => {
             format!(
-                "Remove old revisions with {compact}. If that is not enough, delete keys and repeat it. {warning}"
+                "Remove old revisions with {compact}. If that is not enough, delete keys and repeat it. With \
+                 `compact-when-full`, Quorate's members remove old revisions by themselves. {warning}"
             )
         }
     }

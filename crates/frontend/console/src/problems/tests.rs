@@ -336,3 +336,17 @@ fn names_of_clients_stay_out_of_the_advice() {
         assert!(!problem.advice.contains("mallory"), "{problem:?}");
     }
 }
+
+#[test]
+fn history_is_no_problem_if_the_member_discards_it() {
+    let mut overview = cluster(1);
+    overview.members[0].status.as_mut().unwrap().db_in_use_bytes = 90;
+    let found = |live_bytes: i64| {
+        let mut health = MemberHealth::default();
+        (health.member, health.live_bytes, health.history_bytes) = (1, live_bytes, 90 - live_bytes);
+        problems_with_health(&overview, &[health])
+    };
+    assert!(found(0)[0].advice.contains("set `compact-when-full`"));
+    assert_eq!(found(10), []);
+    assert!(found(88)[0].advice.contains("Delete keys"));
+}

@@ -42,6 +42,7 @@ async fn a_full_store_warns_early_and_recovers_after_a_compaction() {
         for member in &cluster.members {
             let log = member.log();
             ensure!(log.contains("database size is near its quota") && log.contains("/events/ (99%)"));
+            ensure!(log.contains("set compact-when-full"));
         }
         Ok(())
     })
@@ -77,6 +78,41 @@ async fn a_full_store_warns_early_and_recovers_after_a_compaction() {
             .iter()
             .any(|member| member.log().contains("clearing NOSPACE alarm"))
     );
+}
+
+/// Catches writes that history stops, be it through the quota of the store or that of a prefix, and live keys without a limit.
+#[tokio::test(flavor = "multi_thread")]
+async fn with_compact_when_full_only_live_keys_stop_writes() {
+    let cluster = Setup::default()
+        .flag("--quota-backend-bytes=1000000")
+        .flag("--quota-prefixes=/a/=100KiB")
+        .flag("--compact-when-full")
+        .start(1)
+        .await;
+    let (mut client, member) = (cluster.client().await, &cluster.members[0]);
+    let value = "x".repeat(20_000);
+    for _ in 0..150 {
+        client.put("/a/x", value.clone(), None).await.unwrap();
+    }
+    eventually(TIMEOUT, async || {
+        let size = client.clone().status().await?.db_size();
+        ensure!((750_000..950_000).contains(&size), "{size}");
+        let (_, metrics) = get(member.client_port, "/metrics").await?;
+        ensure!(metrics.contains("quorate_store_live_bytes 36"));
+        ensure!(member.log().contains("compacting the oldest history"));
+        Ok(())
+    })
+    .await;
+    assert!(!member.log().contains("near its quota"));
+
+    for number in 0..45 {
+        client
+            .put(format!("/b/{number}"), value.clone(), None)
+            .await
+            .unwrap();
+    }
+    let result = client.put("/b/large", value.repeat(5), None).await;
+    assert!(is_exhausted(&result, "database space exceeded"));
 }
 
 /// Catches a control plane that stays down, because its API server compacts only after a write.

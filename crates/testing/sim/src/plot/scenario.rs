@@ -79,6 +79,10 @@ pub enum Scenario {
     SmallQuotas,
     /// Members return after many writes. They get a snapshot only if the leader's log on disk is damaged.
     ReturningMembers,
+    /// With `compact-when-full`, bursts of writes fill the store many times. Only live keys stop them.
+    FullStore,
+    /// Members with wrong clocks restart more often than their retention. They compact old history, and only that.
+    AgingHistory,
 }
 
 impl Scenario {
@@ -157,6 +161,20 @@ impl Scenario {
                 ..self.nearby(seed)
             },
             Scenario::DeposedLeaderWithFollower => distant(5),
+            Scenario::AgingHistory => SimConfig {
+                plot: Plot::Scenario(self),
+                members: [1, 3][seed as usize % 2],
+                replicas: 0,
+                faulty_member: None,
+                ..Scenario::SmallQuotas.config(seed)
+            },
+            Scenario::FullStore => SimConfig {
+                plot: Plot::Scenario(self),
+                members: 3,
+                faulty_member: None,
+                compaction_batch: 50,
+                ..Scenario::SmallQuotas.config(seed)
+            },
             Scenario::SmallQuotas => SimConfig {
                 clients: 0,
                 watchers: 0,
@@ -187,6 +205,11 @@ impl Scenario {
             _ => self.nearby(seed),
         }
     }
+
+    /// The quota in [`Scenario::FullStore`].
+    pub(crate) const QUOTA: u64 = 200_000;
+    /// The retention in [`Scenario::AgingHistory`].
+    pub(crate) const RETENTION: u64 = 10 * SECOND;
 
     fn nearby(self, seed: u64) -> SimConfig {
         let config = SimConfig::of(seed).with_one_faulty_member();

@@ -1,5 +1,6 @@
 //! Plays a scenario, and checks its outcome.
 
+mod compactions;
 mod delays;
 mod guests;
 mod requests;
@@ -91,6 +92,8 @@ impl Simulation {
             Scenario::CutOffReplica => self.play_cut_off_replica(leader, true),
             Scenario::SmallQuotas => self.play_small_quotas(leader),
             Scenario::ReturningMembers => self.play_returning_members(leader, follower),
+            Scenario::FullStore => self.play_full_store(leader),
+            Scenario::AgingHistory => self.play_aging_history(),
             Scenario::Switch => self.play_switch(leader),
             Scenario::MuteReplica => self.play_cut_off_replica(leader, false),
             Scenario::StalledReplicas(part) => self.play_stalled_replicas(leader, part),

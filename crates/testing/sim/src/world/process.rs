@@ -71,6 +71,22 @@ pub struct TurnResult {
 }
 
 impl NodeSetup {
+    fn set_scenario_options(&self, config: &SimConfig, options: &mut Options) {
+        let quota = match config.plot {
+            Plot::Scenario(Scenario::SmallQuotas) if self.host >= config.members => 1000,
+            Plot::Scenario(Scenario::SmallQuotas) => 1 << 30,
+            Plot::Scenario(Scenario::FullStore) => Scenario::QUOTA,
+            Plot::Scenario(Scenario::AgingHistory) => {
+                let retention = Duration::from_nanos(Scenario::RETENTION);
+                options.auto_compaction = node::AutoCompaction::Periodic(retention);
+                return;
+            }
+            _ => return,
+        };
+        options.quota_bytes = Some(quota);
+        options.space.alarm_clear_delay = Some(Duration::from_secs(1));
+    }
+
     /// Starts the process with options that `adapt` has changed.
     pub fn start(
         &self,
@@ -122,14 +138,7 @@ impl NodeSetup {
             environment: Arc::new(node::LimitedMemory(self.clock.clone(), config.memory_bytes)),
             ..Options::for_tests(self.dir.clone(), self.bootstrap.clone(), transport.clone())
         };
-        if config.plot == Plot::Scenario(Scenario::SmallQuotas) {
-            options.quota_bytes = Some(if self.host >= config.members {
-                1000
-            } else {
-                1 << 30
-            });
-            options.space.alarm_clear_delay = Some(Duration::from_secs(1));
-        }
+        self.set_scenario_options(config, &mut options);
         let started = {
             let _guard = runtime.enter();
             adapt(&mut options);
@@ -137,6 +146,9 @@ impl NodeSetup {
         };
         let (node, parts) = started?;
         node.raft().set_one_round_trip(!config.is_older(self.host));
+        if config.plot == Plot::Scenario(Scenario::FullStore) {
+            node.compact_when_full();
+        }
         if config.retains_log {
             let disk = self.disk.clone();
             node.retain_log(move || disk.space());

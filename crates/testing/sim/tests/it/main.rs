@@ -16,6 +16,7 @@ macro_rules! full_tests {
     )*};
 }
 
+mod compactions;
 mod crash_points;
 mod exemptions;
 mod failover;

@@ -14,7 +14,7 @@ const RESERVES: [(i64, u64); 2] = [(4096, 20), (128, 4)];
 /// Space of the whole store.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StoreSpace {
-    /// Quota of the store; `None` if it has none.
+    /// Quota of the store; `None` if history cannot fill it.
     pub quota: Option<u64>,
     pub in_use: u64,
 }

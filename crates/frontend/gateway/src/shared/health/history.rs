@@ -40,6 +40,9 @@ impl HistorySize {
         if quota == 0 || in_use < quota / 4 * 3 {
             return None;
         }
+        if let Some(live) = node.live_size() {
+            return Some((in_use - live as i64).max(0));
+        }
         let (mut state, begin) = (self.0.lock(), Instant::now());
         let is_outdated =
             |last: Measurement| (last.revision != revision || last.in_use != in_use) && begin >= last.next;

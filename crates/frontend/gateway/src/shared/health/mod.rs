@@ -50,6 +50,7 @@ impl Shared {
         health.findings = self.findings();
         health.links.clone_from(&self.health.symptoms.lock().links);
         health.history_bytes = self.health.history.get(&self.node, &self.phase).unwrap_or(-1);
+        health.live_bytes = self.node.live_size().map_or(0, |bytes| bytes as i64);
         health
     }
 }

@@ -1,0 +1,163 @@
+//! Scenarios in which members compact by themselves.
+
+use crate::oracle::{Check, Violation, text};
+use crate::plot::Scenario;
+use crate::simulation::Simulation;
+use crate::world::time::{MILLI, SECOND};
+use model::pb::etcdserverpb as pb;
+use model::{Rejection, Request};
+use node::Handle;
+use std::sync::atomic::Ordering;
+
+const VALUE_BYTES: u64 = 2000;
+/// Writes whose values alone fill the quota.
+const FULL: u64 = Scenario::QUOTA / VALUE_BYTES;
+const DAY_MILLIS: i64 = 24 * 3600 * 1000;
+
+impl Simulation {
+    /// Sends a put for each key at once, and returns their results.
+    fn burst(&mut self, host: usize, keys: Vec<String>) -> Result<Vec<node::Result<()>>, Violation> {
+        let mut responses = Vec::new();
+        for (number, key) in keys.into_iter().enumerate() {
+            // The oracle needs unique values.
+            let mut value = format!("{} {number}", self.now).into_bytes();
+            value.resize(VALUE_BYTES as usize, b'.');
+            let put = Request::Put(pb::PutRequest {
+                key: key.into(),
+                value: value.into(),
+                ..Default::default()
+            });
+            let propose = async |node: Handle| node.propose(put, &node.root()).await.map(drop);
+            responses.push(self.send(host, propose)?);
+        }
+        let mut results = Vec::new();
+        for mut response in responses {
+            while response.is_empty() {
+                self.run_for(20 * MILLI)?;
+            }
+            results.push(response.try_recv().map_err(text)?);
+        }
+        Ok(results)
+    }
+
+    /// Overwrites a few keys in two bursts. No write may fail.
+    fn overwrite(&mut self, host: usize, count: u64) -> Check {
+        for _ in 0..2 {
+            let keys = (0..count / 2).map(|number| format!("hot{}", number % 4));
+            for result in self.burst(host, keys.collect())? {
+                result.map_err(|error| format!("history has stopped a write at h{host}: {error}"))?;
+            }
+        }
+        self.run_for(2 * SECOND)
+    }
+
+    /// Checks that the history fills most of the quota, and no more.
+    fn expect_full_history(&self) -> Check {
+        let model = &self.shared().checker.kv_model;
+        match (model.revision - model.compacted) as u64 {
+            kept if (FULL * 2 / 3..FULL).contains(&kept) => Ok(()),
+            kept => Err(format!("{kept} revisions are kept, and {FULL} fill the quota")),
+        }
+    }
+
+    pub(super) fn play_full_store(&mut self, first: usize) -> Check {
+        let replica = *self.add_replicas(first)?.last().ok_or("there is no replica")?;
+
+        self.record("a replica, and the leader beside etcd, have quotas that are not the cluster's");
+        self.outbox.has_etcd.store(true, Ordering::Relaxed);
+        for host in [first, replica] {
+            self.node(host)?.inherit_quota(Some(Scenario::QUOTA / 4));
+        }
+        self.overwrite(first, FULL / 2)?;
+        if self.shared().checker.kv_model.compacted > 0 {
+            return Err("the history is compacted, although the cluster has space".to_owned());
+        }
+        for host in [first, replica] {
+            self.node(host)?.inherit_quota(Some(Scenario::QUOTA));
+        }
+        self.outbox.has_etcd.store(false, Ordering::Relaxed);
+
+        for _ in 0..3 {
+            let (host, count) = (self.rng.index(self.hosts.len()), self.rng.within(FULL, 3 * FULL));
+            self.overwrite(host, count)?;
+            self.expect_full_history()?;
+            let (leader, power) = (self.current_leader()?.0, self.rng.percent(50));
+            self.crash(leader, power);
+            self.start_in(leader, 0);
+            self.run_for(5 * SECOND)?;
+        }
+
+        self.record("only the followers have a quota");
+        let leader = self.current_leader()?.0;
+        self.node(leader)?.inherit_quota(None);
+        self.overwrite(leader, 2 * FULL)?;
+        self.expect_full_history()?;
+        self.node(leader)?.inherit_quota(Some(Scenario::QUOTA));
+        self.fill_with_live_keys(leader)
+    }
+
+    fn fill_with_live_keys(&mut self, host: usize) -> Check {
+        self.record("live keys fill the store, until they are deleted");
+        let mut written = 0;
+        while written <= FULL {
+            match self.burst(host, vec![format!("live{written}")])?.remove(0) {
+                Ok(()) => written += 1,
+                Err(node::Error::Rejected(Rejection::NoSpace)) => break,
+                Err(error) => return Err(text(error)),
+            }
+        }
+        self.run_for(3 * SECOND)?;
+        let has_alarm = self.node(host)?.alarms().no_space();
+        if !has_alarm || !(FULL * 3 / 4..FULL).contains(&written) {
+            return Err(format!("{written} live keys were accepted; alarm: {has_alarm}"));
+        }
+        let delete = Request::DeleteRange(pb::DeleteRangeRequest {
+            key: "live".into(),
+            range_end: "livf".into(),
+            ..Default::default()
+        });
+        let propose = async |node: Handle| node.propose(delete, &node.root()).await;
+        self.receive("the deletion", self.send(host, propose)?, 4 * SECOND)?;
+        self.overwrite(host, FULL)
+    }
+
+    pub(super) fn play_aging_history(&mut self) -> Check {
+        // The time of each write, and the newest revision before it.
+        let (began, mut writes) = (self.now, vec![(self.now, 0)]);
+        let mut restart_at = self.now + Scenario::RETENTION / 2;
+        while self.now < began + 6 * Scenario::RETENTION {
+            if let Ok((leader, _)) = self.current_leader() {
+                writes.push((self.now, self.shared().checker.kv_model.revision));
+                self.burst(leader, vec!["hot".to_owned()])?;
+            }
+            self.run_for(250 * MILLI)?;
+            let compacted = self.shared().checker.kv_model.compacted;
+            let written = writes.iter().rfind(|(_, before)| *before < compacted);
+            if written.is_some_and(|(at, _)| compacted > 1 && self.now - at < Scenario::RETENTION) {
+                return Err(format!("revision {compacted} is compacted before its time"));
+            }
+            let host = self.rng.index(self.hosts.len());
+            let jump = self.rng.below(20) as i64 * DAY_MILLIS;
+            self.hosts[host].clock.jump(jump - 5 * DAY_MILLIS);
+            if self.now >= restart_at {
+                restart_at = self.now
+                    + self
+                        .rng
+                        .within(Scenario::RETENTION / 2, Scenario::RETENTION * 3 / 4);
+                for host in 0..self.hosts.len() {
+                    let power = self.rng.percent(50);
+                    self.crash(host, power);
+                    self.start_in(host, 0);
+                }
+            }
+        }
+        let compacted = self.shared().checker.kv_model.compacted;
+        let old = writes
+            .iter()
+            .rfind(|(at, _)| self.now - at > 4 * Scenario::RETENTION);
+        match old {
+            Some((_, revision)) if compacted >= *revision => Ok(()),
+            _ => Err(format!("the history is compacted only up to {compacted}")),
+        }
+    }
+}
