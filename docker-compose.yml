@@ -30,6 +30,7 @@ x-environment: &environment
   # member without data rejoins by itself.
   ETCD_TARGET_VOTERS: "3"
   ETCD_AUTO_COMPACTION_RETENTION: 1h
+  ETCD_COMPACT_WHEN_FULL: "true"
   ETCD_LOG_FORMAT: console
   # rocksdb, the default, or fjall. After a change, each member converts its store when it starts.
   ETCD_STORAGE_BACKEND: ${QUORATE_STORAGE_BACKEND:-}

@@ -11,3 +11,4 @@ initial-cluster-state: new
 # A new cluster needs all three members, and a member without data rejoins by itself.
 target-voters: 3
 auto-compaction-retention: 1h
+compact-when-full: true

@@ -37,6 +37,29 @@ tests:
             exp_annotations:
               summary: certificate CN=short in short.pem on m1 expires in -1h 0m 0s
               runbook_url: *runbook
+  # Only m1 has compact-when-full.
+  - interval: 5m
+    input_series:
+      - series: etcd_server_quota_backend_bytes{instance="m1"}
+        values: 100+0x12
+      - series: etcd_server_quota_backend_bytes{instance="m2"}
+        values: 100+0x12
+      - series: etcd_mvcc_db_total_size_in_bytes{instance="m1"}
+        values: 81+1x8
+      - series: etcd_mvcc_db_total_size_in_bytes{instance="m2"}
+        values: 85+0x12
+      - series: quorate_store_live_bytes{instance="m1"}
+        values: 10+0x12
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: etcdExcessiveDatabaseGrowth
+      - eval_time: 40m
+        alertname: StoreFillsUp
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m2}
+            exp_annotations:
+              summary: "the store of m2 is near its quota, or will reach it within a day: see its log for the prefixes that grow"
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#storefillsup
   - interval: 5m
     input_series:
       - series: quorate_quota_history_bytes{kind="prefix",name="/a/"}

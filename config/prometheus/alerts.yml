@@ -138,7 +138,7 @@ groups:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its storage quota: compact, or raise --quota-backend-bytes"
           runbook_url: http://localhost:2379/console/docs/monitoring.md#etcddatabasequotalowspace
       - alert: etcdExcessiveDatabaseGrowth
-        expr: predict_linear(etcd_mvcc_db_total_size_in_bytes[4h], 4 * 3600) > (etcd_server_quota_backend_bytes > 0)
+        expr: predict_linear(etcd_mvcc_db_total_size_in_bytes[4h], 4 * 3600) > (etcd_server_quota_backend_bytes > 0) unless quorate_store_live_bytes
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -176,7 +176,7 @@ groups:
           summary: "{{ $labels.instance }} is far behind the leader, or its log hangs"
           runbook_url: http://localhost:2379/console/docs/monitoring.md#memberlags
       - alert: StoreFillsUp
-        expr: etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.8 or quorate_store_full_seconds < 86400
+        expr: (quorate_store_live_bytes or etcd_mvcc_db_total_size_in_bytes) / etcd_server_quota_backend_bytes > 0.8 or quorate_store_full_seconds < 86400
         for: 30m
         labels: {severity: warning}
         annotations:

@@ -65,6 +65,16 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- regexFind `^v?0\.[0-9]+\b` $tag | trimPrefix "v" }}
 {{- end }}
 
+{{/* Not empty if the chart turns on compact-when-full. It does so only beside a retention, so that no upgrade makes a cluster
+     discard history that it has always kept. Whether a release is new would be no guide: with `helm template`, every one is.
+     Images up to 0.5 ignore the variable, except with strict-config. */}}
+{{- define "quorate.compactsWhenFull" -}}
+{{- $settings := .Values.settings | default dict }}
+{{- $hasRetention := regexMatch "^[^-1-9]*[1-9]" (toString (get $settings "auto-compaction-retention")) }}
+{{- $mayRefuse := and (get $settings "strict-config") (regexMatch `^(0\.[0-5])?$` (include "quorate.imageRelease" .)) }}
+{{- if and $hasRetention (not $mayRefuse) (not (hasKey $settings "compact-when-full")) }}yes{{ end }}
+{{- end }}
+
 {{- define "quorate.oldImageWarning" -}}
 WARNING: the image is 0.4 or older. It keeps an existing cluster running, but cannot found or restore one with this chart. Upgrade it now, so that you can recover from a disaster.
 {{- end }}

@@ -106,6 +106,10 @@ spec:
             - name: VOTERS
               value: {{ . | quote }}
             {{- end }}
+            {{- if include "quorate.compactsWhenFull" . }}
+            - name: ETCD_COMPACT_WHEN_FULL
+              value: "true"
+            {{- end }}
             - name: VOLUME
               value: /var/lib/quorate
             - name: POD_DIR

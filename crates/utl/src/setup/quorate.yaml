@@ -32,8 +32,10 @@ peer-transport-security:
   crl-file: /etc/quorate/revocations.crl
   client-cert-auth: true
 
-# How long you can undo a change. For configuration, use 72h. Remove this line for Kubernetes, which compacts by itself.
+# How long you can undo a change. Remove this line for Kubernetes, which compacts by itself.
 auto-compaction-retention: 1h
+# Discard the oldest history earlier if the store is nearly full.
+compact-when-full: true
 # Writes fail when the store reaches this size.
 quota-backend-bytes: 8GiB
 # Log all requests except reads. The rotated files take up to 1.2 GB. The journal would drop records under load.

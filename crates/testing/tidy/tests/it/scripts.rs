@@ -67,6 +67,37 @@ fn failed_installation_names_the_command() {
     }
 }
 
+/// Fault: an upgrade makes a cluster discard its history, or a new installation fills up. The latter also happens if the
+/// packaged configuration changes without its checksum in the script.
+#[test]
+fn only_a_new_installation_of_the_package_compacts_when_full() {
+    for (arguments, before, expected) in [
+        ("configure ''", ":", "1"),
+        ("1", ":", "1"),
+        ("configure 0.5.0", ":", "0"),
+        ("2", ":", "0"),
+        ("abort-remove", ":", "0"),
+        ("1", "mkdir var/lib/quorate/member", "0"),
+        (
+            "configure ''",
+            "echo 'wal-dir: /wal' >>etc/quorate/quorate.yaml",
+            "0",
+        ),
+    ] {
+        let root = tempfile::tempdir().unwrap();
+        let script = format!(
+            r#"package=$PWD/config/package
+            cd "$QUORATE_CACHE" && mkdir -p etc/quorate var/lib/quorate || exit
+            cp "$package/quorate.yaml" etc/quorate && {before}
+            (echo 'getent() {{ :; }}'; sed -E 's#/(etc|var|run)/#./\1/#g' "$package/postinstall") >postinstall
+            sh postinstall {arguments} && sh postinstall {arguments} &&
+                grep -c '^compact-when-full: true$' etc/quorate/quorate.yaml"#
+        );
+        let (_, text) = bash(root.path(), &script);
+        assert_eq!(text.trim(), expected, "{arguments}, {before}");
+    }
+}
+
 /// Fault: the scripts begin to build a server on macOS, and fail minutes later in a compiler.
 #[test]
 fn other_systems_are_sent_to_the_client() {
