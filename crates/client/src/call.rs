@@ -1,7 +1,12 @@
 //! Requests: token, deadline, and the outcome of writes.
 
+use crate::background::Background;
+use crate::error::is_token_rejection;
+use crate::lease::waiter::Leases;
 use crate::login::Logins;
+use crate::retries::{Lane, Retries, random};
 use crate::transport::failure::{handshake_failure, is_refused, outcome};
+use crate::watch::multiplexer::Multiplexer;
 use crate::{Error, Failover, Link, Options, Result, Retry};
 use api::etcdserverpb::auth_client::AuthClient;
 use api::outcome::Outcome;
@@ -9,6 +14,7 @@ use model::Rejection;
 use model::pb::etcdserverpb::AuthenticateRequest;
 use prost::Message;
 use std::future::Future;
+use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -18,8 +24,10 @@ use tonic::{Code, Request, Response, Status};
 
 /// Pause before a long-running task tries again.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
+/// Time limit of a login in the background.
+const DOUBT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A client of a cluster. Cheap to clone. Clones share connections and token.
+/// A client of a cluster. Cheap to clone. Clones share connections, streams and token.
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
@@ -41,31 +49,59 @@ struct Shared {
     failover: Failover<()>,
     token: Mutex<Option<MetadataValue<Ascii>>>,
     logins: Logins,
+    // Users rely on `Client` being unwind safe, and none of their code runs while these are being changed.
+    watches: AssertUnwindSafe<Background<Multiplexer>>,
+    leases: AssertUnwindSafe<Background<Leases>>,
+    retries: AssertUnwindSafe<Retries>,
+}
+
+impl Shared {
+    /// The endpoints are tried in the order of `addresses`.
+    fn new(
+        options: Options,
+        addresses: &[String],
+        token: Option<MetadataValue<Ascii>>,
+    ) -> Result<Arc<Shared>> {
+        let watches = Multiplexer::new(options.credentials.is_some(), options.response_bytes_max);
+        Ok(Arc::new(Shared {
+            failover: Failover::new(addresses, &options, |_| Ok(()))?,
+            token: Mutex::new(token),
+            logins: Logins::default(),
+            watches: AssertUnwindSafe(Background::new(watches)),
+            leases: AssertUnwindSafe(Background::new(Leases::default())),
+            retries: AssertUnwindSafe(Retries::default()),
+            options,
+        }))
+    }
 }
 
 impl Client {
     /// Prepares the connections. Connects at once if the options ask for it, or to fetch a token for the credentials.
     pub async fn connect(options: Options) -> Result<Client> {
-        Client::connect_with(options, Login::Ordinary).await
+        Client::connect_with(options.endpoints.clone(), options, Login::Ordinary).await
+    }
+
+    /// Like [`Client::connect`], but tries the endpoints in a random order, so that programs spread over the members.
+    #[doc(hidden)]
+    pub async fn connect_to_any(options: Options) -> Result<Client> {
+        let mut addresses = options.endpoints.clone();
+        addresses.sort_by_cached_key(|_| random());
+        Client::connect_with(addresses, options, Login::Ordinary).await
     }
 
     /// Like [`Client::connect`], but the login also succeeds at a member of Quorate that has no quorum. [`Client::status`],
     /// [`Client::member_list`] and [`Client::overview`] then work. Other calls log in again, which needs a quorum.
     pub async fn connect_for_status(options: Options) -> Result<Client> {
-        Client::connect_with(options, Login::Status).await
+        Client::connect_with(options.endpoints.clone(), options, Login::Status).await
     }
 
-    async fn connect_with(options: Options, login: Login) -> Result<Client> {
+    async fn connect_with(addresses: Vec<String>, options: Options, login: Login) -> Result<Client> {
+        let token = options.token.as_deref().map(header).transpose()?;
         let client = Client {
             timeout: options.timeout,
             last_write: Arc::default(),
             login,
-            shared: Arc::new(Shared {
-                failover: Failover::new(&options.endpoints, &options, |_| Ok(()))?,
-                token: Mutex::new(options.token.as_deref().map(header).transpose()?),
-                logins: Logins::default(),
-                options,
-            }),
+            shared: Shared::new(options, &addresses, token)?,
         };
         if client.shared.options.connect_first {
             client.failover().connect().await?;
@@ -96,14 +132,9 @@ impl Client {
     /// Returns a client with the same login and new connections, which belong to the current runtime.
     #[doc(hidden)]
     pub fn with_new_connections(&self) -> Result<Client> {
-        let options = self.options().clone();
+        let token = lock(&self.shared.token).clone();
         Ok(Client {
-            shared: Arc::new(Shared {
-                failover: Failover::new(&self.failover().addresses(), &options, |_| Ok(()))?,
-                token: Mutex::new(lock(&self.shared.token).clone()),
-                logins: Logins::default(),
-                options,
-            }),
+            shared: Shared::new(self.options().clone(), &self.failover().addresses(), token)?,
             ..self.with_own_outcome()
         })
     }
@@ -133,6 +164,24 @@ impl Client {
 
     pub(crate) fn failover(&self) -> &Failover<()> {
         &self.shared.failover
+    }
+
+    pub(crate) fn watches(&self) -> &Background<Multiplexer> {
+        &self.shared.watches
+    }
+
+    pub(crate) fn leases(&self) -> &Background<Leases> {
+        &self.shared.leases
+    }
+
+    /// Like [`outlast_outage`], for the handles of a program. Only a few of their calls run at a time, and only one
+    /// during an outage. So `call` must not wait for anything but the cluster's response.
+    #[doc(hidden)]
+    pub async fn persist<A, F>(&self, lane: Lane, call: impl FnMut() -> F) -> Result<A>
+    where
+        F: Future<Output = Result<A>>,
+    {
+        self.shared.retries.persist(lane, call).await
     }
 
     /// Sends one request and returns the response. Retries where that is safe.
@@ -170,7 +219,7 @@ impl Client {
             && self.options().credentials.is_some()
             && self.shared.logins.may_doubt()
         {
-            let client = self.clone();
+            let client = self.with_timeout(self.timeout.or(Some(DOUBT_TIMEOUT)));
             tokio::spawn(async move { client.within(client.renew_token(logins)).await });
         }
     }
@@ -185,7 +234,7 @@ impl Client {
         self.authorized(Retry::Idempotent, attempt).await
     }
 
-    /// Makes a call, and repeats it after a new login if its token is rejected. Every call of the client comes here.
+    /// Makes a call, and repeats it after a new login if its token is rejected. Only shared streams do this themselves.
     pub(crate) async fn authorized<A, F>(
         &self,
         retry: Retry,
@@ -261,16 +310,7 @@ impl Client {
 
     /// Returns whether a new token may fix an error with this message.
     pub(crate) fn may_renew_token(&self, message: &str) -> bool {
-        let expired = [
-            Rejection::InvalidAuthToken,
-            Rejection::AuthOldRevision,
-            Rejection::UserEmpty,
-        ];
-        // Errors of watches have the status code before the message.
-        self.shared.options.credentials.is_some()
-            && expired
-                .iter()
-                .any(|rejection| message.ends_with(rejection.message()))
+        self.shared.options.credentials.is_some() && is_token_rejection(message)
     }
 
     pub(crate) fn logins(&self) -> u64 {

@@ -111,7 +111,23 @@ fn describe(code: Code, message: &str) -> String {
     }
 }
 
+/// Returns whether a new token may fix an error with this message.
+pub(crate) fn is_token_rejection(message: &str) -> bool {
+    use model::Rejection::{AuthOldRevision, InvalidAuthToken, UserEmpty};
+    // Errors of watches have the status code before the message.
+    [InvalidAuthToken, AuthOldRevision, UserEmpty]
+        .iter()
+        .any(|rejection| message.ends_with(rejection.message()))
+}
+
 impl Error {
+    pub(crate) fn unavailable(message: &str) -> Error {
+        Error::Rejected {
+            code: Code::Unavailable,
+            message: message.to_owned(),
+        }
+    }
+
     /// Returns whether the server rejected the request for this reason.
     pub fn is(&self, rejection: model::Rejection) -> bool {
         matches!(self, Error::Rejected { message, .. } if message == rejection.message())

@@ -1,7 +1,10 @@
 #![doc = include_str!("../README.md")]
 
+mod background;
 mod bugs;
 mod call;
+mod clock;
+mod duplex;
 mod error;
 pub mod kv;
 mod lease;
@@ -9,11 +12,13 @@ mod login;
 mod member_samples;
 mod options;
 mod recipes;
+mod retries;
 mod transport;
 mod unary;
 mod watch;
 
-pub use crate::lease::{KeepAlive, Lapse};
+pub use crate::lease::KeepAlive;
+pub use crate::lease::waiter::Lapse;
 pub use crate::transport::tls::tls_config;
 pub use call::{Client, outlast_outage};
 pub use error::{Error, Result, Unreachable};
@@ -31,6 +36,8 @@ pub use watch::Watcher;
 pub use watch::progress::ProgressCheck;
 #[doc(hidden)]
 pub use {bugs::ClientBug, recipes::queue::Holder, watch::continuity::Continuity};
+#[doc(hidden)]
+pub use {clock::Moment, retries::Lane, watch::queue::Notice};
 
 /// Descriptors of all messages, as a serialized `FileDescriptorSet`.
 pub use api::DESCRIPTORS;

@@ -1,10 +1,8 @@
 //! The client, and the ways to create one.
 
-use crate::retry::Retries;
 use crate::revocation::{OwnedLease, Revocations};
 use crate::{Error, Result};
-use client::Options;
-use client::Outcome;
+use client::{Lane, Options, Outcome};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +11,14 @@ use std::time::Duration;
 #[derive(Clone)]
 pub struct Client {
     pub(crate) raw: client::Client,
-    pub(crate) retries: Arc<Retries>,
     revocations: Arc<Revocations>,
     pub(crate) ttl_seconds: u32,
 }
 
 impl Client {
     /// Connects to a cluster. List all of its members, as `host:port` or as URLs. Fails if none can be reached.
+    ///
+    /// The client uses one of them, chosen at random, until that fails.
     pub async fn connect(endpoints: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Client> {
         let endpoints = endpoints
             .into_iter()
@@ -47,7 +46,7 @@ impl Client {
     /// # Ok(()) }
     /// ```
     pub async fn connect_with(options: Options) -> Result<Client> {
-        Ok(client::Client::connect(Options {
+        Ok(client::Client::connect_to_any(Options {
             connect_first: true,
             ..options
         })
@@ -84,6 +83,14 @@ impl Client {
         OwnedLease::new(lease, &self.revocations)
     }
 
+    /// Repeats a small call for as long as its error is transient. It must be safe to execute twice.
+    pub(crate) async fn persist<A, F>(&self, call: impl FnMut() -> F) -> client::Result<A>
+    where
+        F: Future<Output = client::Result<A>>,
+    {
+        self.raw.persist(Lane::Ordinary, call).await
+    }
+
     /// Sends a write, and tells from its failure whether it may have been applied.
     pub(crate) async fn write<A, F>(&self, call: impl FnOnce(client::Client) -> F) -> Result<A>
     where
@@ -104,11 +111,9 @@ impl Client {
 
 impl From<client::Client> for Client {
     fn from(raw: client::Client) -> Client {
-        let retries = Arc::default();
         Client {
-            revocations: Revocations::new(&raw, &retries),
+            revocations: Revocations::new(&raw),
             raw,
-            retries,
             ttl_seconds: 10,
         }
     }

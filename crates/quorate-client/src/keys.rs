@@ -2,6 +2,7 @@
 
 use crate::{Client, KeyValue, Result, Snapshot};
 use bytes::Bytes;
+use client::Lane;
 use model::pb::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{
@@ -11,6 +12,13 @@ use model::{KeyRange, Rejection};
 
 /// The size that the pages of a list aim for.
 const PAGE_BYTES: usize = 512 << 10;
+
+/// What a read does when the cluster is unavailable.
+#[derive(Clone, Copy)]
+pub(crate) enum Outage {
+    Fail,
+    Outlast,
+}
 
 /// # Keys
 impl Client {
@@ -22,7 +30,11 @@ impl Client {
     /// Returns all keys that start with `prefix`, as of one revision.
     pub async fn list(&self, prefix: impl AsRef<[u8]>) -> Result<Snapshot> {
         Ok(self
-            .read_all(&KeyRange::prefix(bytes(prefix)), &Snapshot::default())
+            .read_all(
+                &KeyRange::prefix(bytes(prefix)),
+                &Snapshot::default(),
+                Outage::Fail,
+            )
             .await?)
     }
 
@@ -99,7 +111,12 @@ impl Client {
     }
 
     /// Reads a range in pages. The result shares the memory of unchanged keys with `previous`.
-    pub(crate) async fn read_all(&self, range: &KeyRange, previous: &Snapshot) -> client::Result<Snapshot> {
+    pub(crate) async fn read_all(
+        &self,
+        range: &KeyRange,
+        previous: &Snapshot,
+        outage: Outage,
+    ) -> client::Result<Snapshot> {
         let mut request = RangeRequest {
             key: range.start().clone(),
             range_end: range.range_end(),
@@ -108,12 +125,24 @@ impl Client {
         };
         let mut found: Vec<KeyValue> = Vec::new();
         loop {
-            let page = match self.raw.range(request.clone()).await {
-                Err(error) if error.is(Rejection::Compacted) || error.is(Rejection::FutureRevision) => {
-                    (request.key, request.revision) = (range.start().clone(), 0);
-                    found.clear();
-                    continue;
-                }
+            let mut attempts = 0;
+            let mut read = || {
+                attempts += 1;
+                self.raw.range(request.clone())
+            };
+            let page = match outage {
+                Outage::Fail => read().await,
+                Outage::Outlast => self.raw.persist(Lane::Bulk, read).await,
+            };
+            let is_gone =
+                |error: &client::Error| error.is(Rejection::Compacted) || error.is(Rejection::FutureRevision);
+            // After an outage, the revision may be that of a restored cluster.
+            if (attempts > 1 && request.revision != 0) || page.as_ref().is_err_and(is_gone) {
+                (request.key, request.revision) = (range.start().clone(), 0);
+                found.clear();
+                continue;
+            }
+            let page = match page {
                 // The values have become larger, and the member or the client has no room for so many.
                 Err(error) if error.is_too_large() && request.limit > 1 => {
                     request.limit = (request.limit / 8).max(1);

@@ -13,19 +13,23 @@ use seeded_bugs::seeded_bug;
 use std::fmt;
 use std::future::{poll_fn, ready};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
 /// A held lock, or the leadership of an election. Dropping it releases the lock.
 ///
-/// You lose the lock if your program is cut off or paused for longer than the [TTL](Client::with_ttl), and it is never
-/// taken again behind your back. Do the work in [`LockGuard::run`], and save its result with [`LockGuard::put`] or under
-/// the [fencing token](LockGuard::fencing_token).
+/// You lose the lock if somebody deletes its key, or if your program is cut off, paused or suspended for too long. That
+/// takes between 57% and 90% of the [TTL](Client::with_ttl), depending on when the lease was last renewed. The lock is
+/// never taken again behind your back. Do the work in [`LockGuard::run`], and save its result with [`LockGuard::put`] or
+/// under the [fencing token](LockGuard::fencing_token).
 #[must_use = "the lock is released when the guard is dropped"]
 pub struct LockGuard {
     client: Client,
     holder: Holder,
     session: Session,
+    /// Whether the program has been told of the loss. A late renewal must not take that back.
+    is_lost: AtomicBool,
     _lease: OwnedLease,
 }
 
@@ -96,7 +100,6 @@ impl Client {
         loop {
             let attempt = Box::pin(async {
                 let session = self
-                    .retries
                     .persist(|| Session::begin(&self.raw, self.ttl_seconds.into()))
                     .await?;
                 let lease = self.own(session.lease());
@@ -117,6 +120,7 @@ impl Client {
             client: self.clone(),
             holder,
             session,
+            is_lost: AtomicBool::new(false),
             _lease: lease,
         }
     }
@@ -127,6 +131,15 @@ fn has_expired(error: &client::Error) -> bool {
 }
 
 impl LockGuard {
+    /// Returns whether you still hold the lock, as far as the client knows. It doesn't ask the cluster, so you can call
+    /// it before every step of your work. Once it is false, it stays false.
+    pub fn is_held(&self) -> bool {
+        if self.holder.is_lost() || self.session.lapse(self.margin()).is_some() {
+            self.is_lost.store(true, Ordering::Relaxed);
+        }
+        !self.is_lost.load(Ordering::Relaxed)
+    }
+
     /// Runs `work`, and drops it with [`Error::LockLost`] as soon as [`LockGuard::lost`] would return.
     ///
     /// That stops the work only where it awaits something. Tasks that it has spawned and requests that it has sent
@@ -141,10 +154,10 @@ impl LockGuard {
     /// # Ok(()) }
     /// ```
     pub async fn run<T>(&self, work: impl Future<Output = T>) -> Result<T> {
-        let (mut work, mut lost) = (pin!(work), Box::pin(self.lost()));
+        let (mut work, mut lost) = (pin!(work), pin!(self.lost()));
         poll_fn(|context| {
-            // After a pause of the process, the work can wake up before the timer has fired. The clock is never late.
-            if self.session.lapse(self.margin()).is_some() || lost.as_mut().poll(context).is_ready() {
+            // After a pause of the process, the work can wake up before the timer has fired.
+            if !self.is_held() || lost.as_mut().poll(context).is_ready() {
                 tracing::warn!(key = %self.holder.entry.key.escape_ascii(), "lost a lock, stopping its work");
                 return Poll::Ready(Err(Error::LockLost));
             }
@@ -154,11 +167,14 @@ impl LockGuard {
     }
 
     /// Waits until somebody deletes the lock's key, or until renewals have failed for so long that only a tenth of the
-    /// TTL remains.
+    /// TTL remains. It costs no request, so you can use it in a `select!` loop.
     pub async fn lost(&self) {
-        tokio::select! {
-            () = self.session.expires_within(self.margin()) => {}
-            () = self.holder.lost() => {}
+        if self.is_held() {
+            tokio::select! {
+                () = self.session.expires_within(self.margin()) => {}
+                () = self.holder.lost() => {}
+            }
+            self.is_lost.store(true, Ordering::Relaxed);
         }
     }
 

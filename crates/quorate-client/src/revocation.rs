@@ -3,7 +3,7 @@
 //! A task does that, because `Drop` cannot wait. When `main` returns, Tokio drops that task along with the connections.
 //! Its own `Drop` then sends the request from another thread, so that a program does not stay registered after its end.
 
-use crate::retry::Retries;
+use client::Lane;
 use model::Rejection;
 use model::pb::etcdserverpb::LeaseRevokeRequest;
 use std::collections::HashSet;
@@ -18,16 +18,14 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The leases of one client that are still to be revoked.
 pub(crate) struct Revocations {
     raw: client::Client,
-    retries: Arc<Retries>,
     pending: Mutex<HashSet<i64>>,
     has_given_up: AtomicBool,
 }
 
 impl Revocations {
-    pub(crate) fn new(raw: &client::Client, retries: &Arc<Retries>) -> Arc<Revocations> {
+    pub(crate) fn new(raw: &client::Client) -> Arc<Revocations> {
         Arc::new(Revocations {
             raw: raw.with_own_outcome(),
-            retries: Arc::clone(retries),
             pending: Mutex::default(),
             has_given_up: AtomicBool::new(false),
         })
@@ -108,8 +106,8 @@ impl Revocation {
         let Revocation(id, revocations) = &self;
         // Also beyond the TTL, because a cluster that returns from an outage extends all leases.
         if let Err(error) = revocations
-            .retries
-            .persist(|| revoke(&revocations.raw, *id))
+            .raw
+            .persist(Lane::Release, || revoke(&revocations.raw, *id))
             .await
         {
             // A runtime that shuts down can drop the connection before this task.

@@ -11,6 +11,8 @@ use model::pb::etcdserverpb::WatchCreateRequest;
 ///
 /// A watch delivers every change once and in order, and resumes after a lost connection. It ends only after an error,
 /// such as [`Error::HistoryLost`]. If you need the current values rather than every change, use [`Client::cache`].
+///
+/// A watch that you read slowly doesn't delay the others. It holds a few megabytes, and then waits for you.
 impl Client {
     /// Watches a key for changes from now on.
     pub async fn watch(&self, key: impl AsRef<[u8]>) -> Result<Updates<Result<Event>>> {
@@ -32,7 +34,7 @@ impl Client {
     }
 
     async fn events(&self, range: KeyRange, after: Option<i64>) -> Result<Updates<Result<Event>>> {
-        let now = self.retries.persist(|| self.revision(&range)).await?;
+        let now = self.persist(|| self.revision(&range)).await?;
         if after.is_some_and(|seen| seen > now) {
             return Err(Error::HistoryLost);
         }

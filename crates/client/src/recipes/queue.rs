@@ -3,12 +3,14 @@
 use super::claims::{Claim, Claims};
 use super::session::Expiry;
 use crate::call::PAUSE;
-use crate::{Client, Error, Result, Session, kv, outlast_outage};
+use crate::{Client, ClientBug, Error, Lane, Notice, Result, Session, Watcher, kv};
 use ::lease::lock::{self, Entry, Joined, Malformed, Queue};
 use bytes::Bytes;
 use model::LeaseId;
-use model::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest};
+use model::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use model::pb::mvccpb::event::EventType;
+use seeded_bugs::seeded_bug;
+use tokio::sync::watch;
 
 /// The first key of a queue.
 #[derive(Clone)]
@@ -20,6 +22,8 @@ pub struct Holder {
     pub revision: i64,
     expiry: Expiry,
     claims: Claims,
+    /// Closed when the key is deleted, or its lease may have expired.
+    tenure: watch::Receiver<()>,
 }
 
 impl Holder {
@@ -31,8 +35,7 @@ impl Holder {
             Holder::join(session, &queue, value.clone().unwrap_or_default()).await?;
         let turn = async {
             if !joined.is_first {
-                let turn = outlast_outage(|| holder.wait_for_turn(&queue));
-                holder.revision = holder.expiry.limit(turn).await?;
+                holder.revision = holder.expiry.limit(holder.wait_for_turn(&queue)).await?;
             }
             match value.zip(joined.existing) {
                 Some((value, existing)) if value != existing => holder.proclaim(value).await,
@@ -41,7 +44,7 @@ impl Holder {
         };
         let turn = turn.await;
         match turn {
-            Ok(()) => holder.claims.grant(claim, &holder.entry),
+            Ok(()) => holder.grant(claim),
             Err(_) => claim.withdraw().await,
         }
         turn.map(|()| holder)
@@ -49,10 +52,10 @@ impl Holder {
 
     /// Like [`Holder::acquire`], but returns `None` instead of waiting for another key.
     pub async fn try_acquire(session: &Session, name: &str) -> Result<Option<Holder>> {
-        let (holder, claim, joined) =
+        let (mut holder, claim, joined) =
             Holder::join(session, &Queue::new(name.as_bytes()), Bytes::new()).await?;
         match joined.is_first {
-            true => holder.claims.grant(claim, &holder.entry),
+            true => holder.grant(claim),
             false => claim.withdraw().await,
         }
         Ok(joined.is_first.then_some(holder))
@@ -64,7 +67,7 @@ impl Holder {
             let (client, expiry, queue) = (session.client().clone(), session.expiry(), queue.clone());
             async move {
                 // A second execution finds the key of the first, and changes nothing.
-                let join = outlast_outage(|| client.txn(queue.join(lease, value.clone())));
+                let join = client.persist(Lane::Ordinary, || client.txn(queue.join(lease, value.clone())));
                 let response = expiry.limit(join).await?;
                 Ok((
                     queue.joined(lease, &response).map_err(malformed)?,
@@ -74,7 +77,9 @@ impl Holder {
         };
         let (client, expiry) = (session.client().with_own_outcome(), session.expiry());
         let leave = move |entry: Entry| async move {
-            expiry.limit(outlast_outage(|| client.txn(entry.leave()))).await
+            expiry
+                .limit(client.persist(Lane::Release, || client.txn(entry.leave())))
+                .await
         };
         let (claim, joined, revision) = session.claims.join(queue.key(lease), join, leave).await?;
         let holder = Holder {
@@ -84,8 +89,25 @@ impl Holder {
             revision,
             expiry: session.expiry(),
             claims: session.claims.clone(),
+            tenure: watch::channel(()).1,
         };
         Ok((holder, claim, joined))
+    }
+
+    /// Keeps the key, and watches it from now on. A watch for each call of `lost` would never get to report anything
+    /// in a program that drops these calls quickly.
+    fn grant(&mut self, claim: Claim) {
+        self.claims.grant(claim, &self.entry);
+        let (holder, (tenure, receiver)) = (self.clone(), watch::channel(()));
+        self.tenure = receiver;
+        tokio::spawn(async move {
+            let deleted = holder.expiry.limit(holder.wait_for_deletion());
+            tokio::select! {
+                biased;
+                () = tenure.closed() => {}
+                _ = deleted => {}
+            }
+        });
     }
 
     /// Changes the value of the key.
@@ -104,11 +126,13 @@ impl Holder {
     /// Waits until no key of the queue is older. Returns a revision at which this key was the first.
     async fn wait_for_turn(&self, queue: &Queue) -> Result<i64> {
         while let Some(request) = queue.predecessor(&self.entry) {
-            let response = self.client.range(request).await?;
+            let read = || self.client.range(request.clone());
+            let response = self.client.persist(Lane::Ordinary, read).await?;
             let Some(predecessor) = lock::found(&response).map_err(malformed)? else {
                 break;
             };
-            self.watch(predecessor.key, revision(&response.header)).await?;
+            self.wait_for_change(predecessor.key, revision(&response.header))
+                .await?;
         }
         // If the lease expired while waiting, the key is deleted, and another client can be the first.
         self.check().await?.ok_or(Error::SessionExpired)
@@ -116,52 +140,74 @@ impl Holder {
 
     /// Returns the current revision if the key is still in the queue.
     async fn check(&self) -> Result<Option<i64>> {
-        let response = self.client.range(self.entry.get()).await?;
+        let read = || self.client.range(self.entry.get());
+        let response = self.client.persist(Lane::Ordinary, read).await?;
         let exists = self.entry.is_in(&response).map_err(malformed)?;
         Ok(exists.then(|| revision(&response.header)))
     }
 
-    /// Waits until a key that existed at a revision may be gone: it is deleted, or the watch is interrupted. Returns
-    /// whether it is deleted.
-    async fn watch(&self, key: Bytes, revision: i64) -> Result<bool> {
-        let mut watcher = self.client.watch(WatchCreateRequest {
+    /// Watches a key that existed at a revision.
+    fn watch(&self, key: Bytes, revision: i64) -> Watcher {
+        self.client.watch(WatchCreateRequest {
             key,
             start_revision: revision,
             ..Default::default()
-        });
+        })
+    }
+
+    /// Waits until a key that existed at a revision may be gone: it is deleted, or the watch is interrupted.
+    async fn wait_for_change(&self, key: Bytes, revision: i64) -> Result<()> {
+        let mut watcher = self.watch(key, revision);
         loop {
-            let response = match watcher.next_or_interruption().await {
-                Ok(Some(response)) => response,
-                Err(error) if !error.is_compacted() => return Err(error),
-                _ => {
-                    tokio::time::sleep(PAUSE).await;
-                    return Ok(false);
-                }
-            };
-            for event in &response.events {
-                if kv::event(event)?.kind == EventType::Delete {
-                    return Ok(true);
-                }
+            match watcher.next_or_interruption().await {
+                Ok(Some(response)) if has_deletion(&response)? => return Ok(()),
+                Ok(Some(_)) => {}
+                Err(error) if !error.is_compacted() && !error.is_transient() => return Err(error),
+                _ => break,
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+        Ok(())
+    }
+
+    #[seeded_bug(ClientBug::DeposedHolderNotTold, std::future::pending::<()>().await)]
+    async fn wait_for_deletion(&self) -> Result<()> {
+        let mut revision = self.revision;
+        // An error does not mean a loss while the lease is renewed.
+        while self.follow_key(revision).await.is_err() {
+            tokio::time::sleep(PAUSE * 5).await;
+            match self.check().await {
+                Ok(None) => break,
+                Ok(Some(current)) => revision = current,
+                Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns when the key is gone.
+    async fn follow_key(&self, revision: i64) -> Result<()> {
+        let mut watcher = self.watch(self.entry.key.clone(), revision + 1);
+        loop {
+            match watcher.next_notice().await? {
+                Notice::Response(response) if has_deletion(&response)? => return Ok(()),
+                // A restore removes the key without an event.
+                Notice::Confirmed { .. } if self.check().await?.is_none() => return Ok(()),
+                _ => {}
             }
         }
     }
 
+    /// Returns whether [`Holder::lost`] would return at once.
+    pub fn is_lost(&self) -> bool {
+        self.tenure.has_changed().is_err() || self.expiry.has_passed()
+    }
+
     /// Waits until the key is deleted, or its lease may have expired.
     pub async fn lost(&self) {
-        let is_deleted = || async {
-            match self.check().await? {
-                Some(revision) => self.watch(self.entry.key.clone(), revision).await,
-                None => Ok(true),
-            }
-        };
-        // An error does not mean a loss while the lease is renewed.
-        let deleted = async {
-            while !matches!(is_deleted().await, Ok(true)) {
-                tokio::time::sleep(PAUSE * 5).await;
-            }
-            Ok(())
-        };
-        _ = self.expiry.limit(deleted).await;
+        if !self.is_lost() {
+            _ = self.tenure.clone().changed().await;
+        }
     }
 
     /// Deletes the key. Returns `false` if it was certainly lost before. Outlasts outages while the session does.
@@ -185,7 +231,9 @@ impl Holder {
         // The comparison makes a second execution harmless. It can fail because of the first one.
         let deleted = async {
             match delete().await {
-                Err(error) if error.is_transient() => outlast_outage(delete).await.map(|_| true),
+                Err(error) if error.is_transient() => {
+                    self.client.persist(Lane::Release, delete).await.map(|_| true)
+                }
                 result => Ok(result?.succeeded),
             }
         };
@@ -194,6 +242,15 @@ impl Holder {
             result => result,
         }
     }
+}
+
+fn has_deletion(response: &WatchResponse) -> Result<bool> {
+    for event in &response.events {
+        if kv::event(event)?.kind == EventType::Delete {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 pub(crate) fn revision(header: &Option<ResponseHeader>) -> i64 {

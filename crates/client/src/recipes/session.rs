@@ -1,12 +1,12 @@
 //! Sessions: leases that are kept alive as long as their owner exists.
 
 use super::claims::Claims;
+use crate::clock::{Deadline, Moment};
 use crate::{Client, Error, Lapse, Result};
 use model::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 
 /// A lease that is renewed in the background until the session is closed or dropped. Its keys are deleted at once when
 /// it is closed, and after the TTL when it is dropped.
@@ -21,7 +21,7 @@ pub struct Session {
 
 /// The earliest time at which the cluster lets a lease expire. The channel is closed when the renewals end.
 #[derive(Clone)]
-pub(crate) struct Expiry(watch::Receiver<Instant>);
+pub(crate) struct Expiry(watch::Receiver<Deadline>);
 
 impl Expiry {
     pub fn has_passed(&self) -> bool {
@@ -29,18 +29,19 @@ impl Expiry {
     }
 
     fn is_within(&self, margin: Duration) -> bool {
-        self.0.has_changed().is_err() || self.0.borrow().saturating_duration_since(Instant::now()) <= margin
+        self.0.has_changed().is_err() || self.0.borrow().left() <= margin
     }
 
     async fn within(&self, margin: Duration) {
         let mut times = self.0.clone();
         loop {
-            let left = times
-                .borrow_and_update()
-                .saturating_duration_since(Instant::now());
-            let renewed = tokio::time::timeout(left.saturating_sub(margin), times.changed());
-            if !matches!(renewed.await, Ok(Ok(()))) {
-                return;
+            let expiry = *times.borrow_and_update();
+            tokio::select! {
+                biased;
+                renewed = times.changed() => if renewed.is_err() {
+                    return;
+                },
+                () = expiry.within(margin) => return,
             }
         }
     }
@@ -58,18 +59,19 @@ impl Expiry {
 impl Session {
     /// Begins a session with a lease of `ttl` seconds.
     pub async fn begin(client: &Client, ttl: i64) -> Result<Session> {
-        let mut sent = Instant::now();
+        let mut sent = Moment::now();
         let granted = client.lease_grant(LeaseGrantRequest { ttl, id: 0 }).await?;
         let (lease, ttl) = (granted.id, granted.ttl.max(ttl));
         // The grant may have waited for a leader for most of the TTL, which the first renewal could not make up for.
         if sent.elapsed() > crate::lease::duration(ttl.max(1)) / 3 {
-            sent = Instant::now();
+            sent = Moment::now();
             if client.keep_alive_once(lease).await?.ttl <= 0 {
                 return Err(Error::SessionExpired);
             }
         }
         let mut keep_alive = client.with_timeout(None).keep_alive(lease);
-        let (report, expiry) = watch::channel(keep_alive.renewed(sent, ttl));
+        keep_alive.granted(sent, ttl);
+        let (report, expiry) = watch::channel(crate::lease::expiry(sent, ttl));
         let lapse = keep_alive.lapses();
         let renewal = tokio::spawn(async move {
             while let (Ok(Some(_)), Some(expires)) = (keep_alive.next().await, keep_alive.expires()) {
@@ -96,7 +98,8 @@ impl Session {
         &self.client
     }
 
-    /// Waits until the lease has expired, or may have because no renewal was confirmed for its TTL.
+    /// Waits until the lease has expired, or may have because no renewal was confirmed for its TTL. That includes
+    /// any time for which the machine was suspended.
     pub async fn expired(&self) {
         self.expires_within(Duration::ZERO).await;
     }

@@ -18,7 +18,7 @@ use tonic::{Code, Status};
 const ATTEMPTS_MAX: usize = 100;
 const PAUSE: Duration = Duration::from_millis(25);
 /// Time after which the next endpoint is tried in parallel (RFC 8305, "Happy Eyeballs").
-const HEAD_START: Duration = Duration::from_millis(250);
+pub(crate) const HEAD_START: Duration = Duration::from_millis(250);
 
 /// Whether a request may be sent again after a failure that leaves its outcome unknown.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -105,7 +105,7 @@ impl<T> Failover<T> {
     {
         let (mut attempts, mut timeout) = (0, HEAD_START);
         loop {
-            let endpoints = self.read().len();
+            let endpoints = self.len();
             let mut link = self.current();
             if retry == Retry::Unsent && endpoints > 1 && link.health() != Some(Health::Works) {
                 Box::pin(self.replace(&link, HEAD_START)).await;
@@ -126,11 +126,7 @@ impl<T> Failover<T> {
                     if endpoints > 1 {
                         link.record(Health::Works);
                     }
-                    if self.is_failing.load(Ordering::Relaxed)
-                        && self.is_failing.swap(false, Ordering::Relaxed)
-                    {
-                        tracing::info!(target: "quorate_client", endpoint = link.address(), "reconnected to the cluster");
-                    }
+                    self.report_success(&link);
                     return Ok(response);
                 }
                 Err(status) => status,
@@ -182,6 +178,7 @@ impl<T> Failover<T> {
             return false;
         }
         links.insert(0, Arc::clone(link));
+        let connection = link.connection();
         let probe = |number: usize| {
             let link = &links[number];
             async move { Some(link.probe().await).filter(|health| *health != Health::Works) }
@@ -193,7 +190,7 @@ impl<T> Failover<T> {
             return false;
         };
         if failures[0].is_none() {
-            link.reconnect();
+            link.reconnect(connection);
         }
         self.report(link, "it does not respond, or has no leader");
         self.select(&links[best]);
@@ -221,8 +218,20 @@ impl<T> Failover<T> {
         Ok(())
     }
 
+    /// Returns the number of endpoints.
+    pub(crate) fn len(&self) -> usize {
+        self.read().len()
+    }
+
+    /// Logs the end of an outage.
+    pub(crate) fn report_success(&self, link: &Link<T>) {
+        if self.is_failing.load(Ordering::Relaxed) && self.is_failing.swap(false, Ordering::Relaxed) {
+            tracing::info!(target: "quorate_client", endpoint = link.address(), "reconnected to the cluster");
+        }
+    }
+
     /// Logs the first failure of an outage.
-    fn report(&self, link: &Link<T>, cause: &str) {
+    pub(crate) fn report(&self, link: &Link<T>, cause: &str) {
         if !self.is_failing.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 target: "quorate_client",

@@ -24,6 +24,8 @@ pub struct Link<T> {
 
 struct State {
     channel: Channel,
+    /// The number of channels that came before it.
+    connection: u64,
     /// The last finding, and the time until which it holds.
     health: Option<(Health, Instant)>,
 }
@@ -45,6 +47,7 @@ impl<T> Link<T> {
             address: address.to_owned(),
             state: Mutex::new(State {
                 channel: lazy_channel(&transport, &dialer),
+                connection: 0,
                 health: None,
             }),
             transport,
@@ -69,9 +72,19 @@ impl<T> Link<T> {
         &self.data
     }
 
-    /// Uses a new connection for later calls. A network can drop the packets of one connection without closing it.
-    pub(crate) fn reconnect(&self) {
-        self.state().channel = lazy_channel(&self.transport, &self.dialer);
+    /// Names the connection that calls use now.
+    pub(crate) fn connection(&self) -> u64 {
+        self.state().connection
+    }
+
+    /// Uses a new connection for later calls, unless this one has been replaced already. A network can drop the packets
+    /// of one connection without closing it.
+    pub(crate) fn reconnect(&self, failed: u64) {
+        let mut state = self.state();
+        if state.connection == failed {
+            state.connection += 1;
+            state.channel = lazy_channel(&self.transport, &self.dialer);
+        }
     }
 
     /// Returns the state of the endpoint, if that is known without a probe.

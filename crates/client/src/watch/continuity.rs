@@ -2,7 +2,8 @@
 //!
 //! A cluster that is restored from a snapshot can hand out revisions a second time. It accepts a watch that resumes in
 //! its future, and sends nothing until it gets there. So a watch checks the cluster each time it resumes. The check is a
-//! linearizable read, because the header of a member that merely lags looks the same.
+//! linearizable read, because the header of a member that merely lags looks the same. The term in a header proves
+//! nothing: after a snapshot from its leader, etcd shows an old one until the next write.
 
 use crate::error::HISTORY_REPLACED;
 use crate::{ClientBug, Result, kv};
@@ -16,15 +17,17 @@ use model::pb::mvccpb::event::EventType;
 use seeded_bugs::seeded_bug;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// What a watch has seen of its cluster.
-#[derive(Default, Debug)]
+/// What one or more watches have seen of their cluster.
+#[derive(Clone, Default, Debug)]
 pub struct Continuity {
     header: Option<ResponseHeader>,
-    last_event: Option<Witness>,
+    last_put: Option<Witness>,
+    /// A weaker witness, because a restored cluster may never have had the key.
+    last_deletion: Option<Witness>,
 }
 
 /// An event that the cluster must still have. It exposes a restored cluster that has already passed the old revision.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Witness {
     key: Bytes,
     revision: i64,
@@ -44,12 +47,21 @@ impl Continuity {
         let headers = self.header.into_iter().chain(response.header);
         self.header = headers.max_by_key(|header| header.revision);
         if let Some(Ok(event)) = response.events.last().map(kv::event) {
-            self.last_event = Some(Witness {
-                // A slice would keep the whole response in memory.
-                key: Bytes::copy_from_slice(&event.kv.key),
-                revision: event.kv.mod_revision,
-                digest: (event.kind == EventType::Put).then(|| digest(&event.kv)),
-            });
+            let last = match event.kind {
+                EventType::Put => &mut self.last_put,
+                EventType::Delete => &mut self.last_deletion,
+            };
+            if last
+                .as_ref()
+                .is_none_or(|last| last.revision < event.kv.mod_revision)
+            {
+                *last = Some(Witness {
+                    // A slice would keep the whole response in memory.
+                    key: Bytes::copy_from_slice(&event.kv.key),
+                    revision: event.kv.mod_revision,
+                    digest: (event.kind == EventType::Put).then(|| digest(&event.kv)),
+                });
+            }
         }
     }
 
@@ -76,8 +88,7 @@ impl Continuity {
         // Proxies leave some fields of their own headers empty.
         let is_other_cluster =
             seen.cluster_id.min(header.cluster_id) != 0 && seen.cluster_id != header.cluster_id;
-        let went_back = header.revision < seen.revision.min(request.start_revision)
-            || (1..seen.raft_term).contains(&header.raft_term);
+        let went_back = header.revision < seen.revision.min(request.start_revision);
         Ok(
             (lacks_event || is_other_cluster || went_back).then(|| WatchResponse {
                 header: Some(header),
@@ -89,7 +100,7 @@ impl Continuity {
         )
     }
 
-    /// Returns the cluster's current header, and whether it lacks the last event.
+    /// Returns the cluster's current header, and whether it lacks one of the last events.
     async fn examine<F>(
         &self,
         key: &Bytes,
@@ -98,8 +109,8 @@ impl Continuity {
     where
         F: Future<Output = Result<RangeResponse>>,
     {
-        let mut lacks_event = false;
-        if let Some(event) = &self.last_event {
+        let (mut header, mut lacks_event) = (None, false);
+        for event in self.last_put.iter().chain(&self.last_deletion) {
             let request = RangeRequest {
                 key: event.key.clone(),
                 revision: event.revision,
@@ -107,20 +118,28 @@ impl Continuity {
             };
             match read(request).await {
                 Ok(response) => {
-                    let found = kv::key_values(&response.kvs)?.first().map(digest);
-                    return Ok((response.header, found != event.digest));
+                    lacks_event |= kv::key_values(&response.kvs)?.first().map(digest) != event.digest;
+                    header = response.header;
                 }
                 Err(error) if error.is(Rejection::FutureRevision) => lacks_event = true,
-                Err(error) if error.is(Rejection::Compacted) => {}
+                // The event may be from another watch, whose permission has been revoked.
+                Err(error) if error.is(Rejection::Compacted) || error.is(Rejection::PermissionDenied) => {}
                 Err(error) => return Err(error),
             }
         }
-        let request = RangeRequest {
-            key: key.clone().max(Bytes::from_static(&[0])),
-            count_only: true,
-            ..RangeRequest::default()
-        };
-        Ok((read(request).await?.header, lacks_event))
+        if header.is_none() {
+            header = read(read_header(key)).await?.header;
+        }
+        Ok((header, lacks_event))
+    }
+}
+
+/// Returns the cheapest linearizable read that a user who may watch from `key` is allowed.
+pub(super) fn read_header(key: &Bytes) -> RangeRequest {
+    RangeRequest {
+        key: key.clone().max(Bytes::from_static(&[0])),
+        count_only: true,
+        ..RangeRequest::default()
     }
 }
 
@@ -130,4 +149,43 @@ fn digest(kv: &KeyValue) -> u64 {
     let start = &kv.value[..kv.value.len().min(1024)];
     (kv.mod_revision, kv.value.len(), start).hash(&mut hasher);
     hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: a watch ends after a failover to a member of etcd that has just caught up from a snapshot.
+    #[tokio::test]
+    async fn only_a_lower_revision_or_another_cluster_is_a_restore() {
+        let header = |cluster_id, revision, raft_term| ResponseHeader {
+            cluster_id,
+            revision,
+            raft_term,
+            member_id: 1,
+        };
+        let mut continuity = Continuity::default();
+        continuity.observe(&WatchResponse {
+            header: Some(header(7, 100, 5)),
+            ..WatchResponse::default()
+        });
+        let request = WatchCreateRequest {
+            start_revision: 101,
+            ..WatchCreateRequest::default()
+        };
+        for (found, is_restore) in [
+            (header(7, 100, 2), false),
+            (header(7, 99, 5), true),
+            (header(8, 100, 5), true),
+        ] {
+            let read = async |_| {
+                Ok(RangeResponse {
+                    header: Some(found),
+                    ..RangeResponse::default()
+                })
+            };
+            let ended = continuity.check(&request, read).await.unwrap();
+            assert_eq!(ended.is_some(), is_restore, "{found:?}");
+        }
+    }
 }

@@ -10,15 +10,13 @@ use model::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRes
 use std::time::Duration;
 
 /// Watch ID of the response to a request for progress.
-const REQUESTED: i64 = -1;
+pub(super) const REQUESTED: i64 = -1;
 
-/// The evidence from a stream with one watch about the progress reports of its server.
+/// The evidence from a stream about the progress reports of its server.
 #[derive(Default, Debug)]
 pub struct ProgressCheck {
     is_created: bool,
     is_premature: bool,
-    has_answered: bool,
-    requests: u32,
 }
 
 impl ProgressCheck {
@@ -38,18 +36,7 @@ impl ProgressCheck {
         self.is_created |= response.created;
         let is_early = !self.is_created && is_requested_report(response);
         self.is_premature |= is_early;
-        self.has_answered |= is_requested_report(response);
         !is_early
-    }
-
-    /// Counts a request for progress, and returns the time until the next. etcd's gRPC proxy answers none, and logs an
-    /// error for each.
-    pub(crate) fn request(&mut self) -> Duration {
-        self.requests = self.requests.saturating_add(1);
-        match self.has_answered || self.requests < 5 {
-            true => Self::INTERVAL,
-            false => Duration::from_secs(60),
-        }
     }
 
     /// Returns whether a report that is requested now comes after all events up to its revision. Before the watch is

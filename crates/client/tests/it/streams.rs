@@ -72,7 +72,10 @@ async fn a_watch_resumes_after_the_last_received_revision() {
         script(false, &[created(12), response(12, &[12])]),
     ])
     .await;
-    let mut watcher = client.watch(WatchCreateRequest::default());
+    let mut watcher = client.watch(WatchCreateRequest {
+        progress_notify: true,
+        ..Default::default()
+    });
     let mut received = Vec::new();
     while received.last() != Some(&(12, 1)) {
         let response = watcher.next().await.unwrap();

@@ -1,16 +1,19 @@
 //! The task that keeps a cache up to date.
 
-use crate::retry::{jitter, pause};
+use super::comparison;
+use crate::keys::Outage;
+use crate::retry::jitter;
 use crate::{Client, Error, Event, Result, Snapshot};
-use client::ClientBug;
+use client::{ClientBug, Notice};
 use model::KeyRange;
 use seeded_bugs::seeded_bug;
+use std::convert::Infallible;
 use std::time::{Duration, Instant};
 use support::Backoff;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-/// The silence after which the cluster is asked for a sign of life, and the time that it has to give one.
+/// The time after which a cache that is being compared with the cluster counts as stale.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Why a cache may be out of date.
@@ -38,9 +41,8 @@ pub(super) struct Follower {
 impl Follower {
     pub(super) async fn run(self) {
         loop {
-            if let Err(error) = self.follow().await {
-                self.report(error);
-            }
+            let Err(error) = self.follow().await;
+            self.report(error);
             let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5));
             loop {
                 jitter(backoff.pause()).await;
@@ -59,57 +61,48 @@ impl Follower {
     })]
     async fn reload(&self) -> Result<()> {
         let (client, previous) = (&self.client, self.snapshot());
-        let snapshot = client
-            .retries
-            .persist(|| client.read_all(&self.range, &previous))
-            .await?;
+        let snapshot = client.read_all(&self.range, &previous, Outage::Outlast).await?;
         self.publish(snapshot);
         Ok(())
     }
 
     /// Applies changes. Returns when everything has to be read again.
-    async fn follow(&self) -> Result<()> {
+    async fn follow(&self) -> Result<Infallible> {
         let mut snapshot = self.snapshot();
-        let mut watcher = self.client.watcher(&self.range, snapshot.revision());
+        let mut watcher = self.client.watcher(&self.range, snapshot.revision()).audited();
         loop {
-            let next = tokio::select! {
-                biased;
-                next = watcher.next_or_interruption() => next?,
-                error = self.probe(snapshot.revision()) => return Err(error),
-            };
-            match next {
-                Some(response) if response.events.is_empty() => continue,
+            match watcher.next_notice().await? {
+                // Also the first time, because the program may have been paused since it read the keys.
+                Notice::Confirmed { after, .. } => {
+                    self.compare(&snapshot, after).await?;
+                    self.reassure();
+                }
                 // A response has only whole revisions.
-                Some(response) => {
+                Notice::Response(response) => {
                     for event in &response.events {
                         snapshot.apply(Event::decode(event)?);
                     }
+                    self.state.send_modify(|state| state.snapshot = snapshot.clone());
                 }
-                None => {
-                    self.report(Error::Unavailable("the connection was lost".to_owned()));
-                    pause().await;
-                    // A longer gap is more than a failover. A restore during it could be too long ago for a watch to notice.
-                    let Ok(confirmation) = timeout(PATIENCE, watcher.next()).await else {
-                        return Ok(());
-                    };
-                    confirmation?;
-                }
+                Notice::Interrupted(error) | Notice::Doubted(error) => self.report(error.into()),
+                Notice::Reassured => self.reassure(),
+                _ => {}
             }
-            self.publish(snapshot.clone());
         }
     }
 
-    /// Returns once the cluster has no quorum, or lacks this revision. A quiet watch looks the same in both cases.
-    async fn probe(&self, revision: i64) -> Error {
-        loop {
-            sleep(PATIENCE).await;
-            let answer = timeout(PATIENCE, Box::pin(self.client.revision(&self.range))).await;
-            match answer.unwrap_or(Err(client::Error::Timeout)) {
-                Ok(current) if current < revision => return Error::HistoryLost,
-                Ok(_) => {}
-                Err(error) => return error.into(),
+    /// Fails unless the watch continues the history that the snapshot is from.
+    #[seeded_bug(ClientBug::CacheSkipsComparison, return Ok(()))]
+    async fn compare(&self, snapshot: &Snapshot, revision: i64) -> Result<()> {
+        let mut matches = Box::pin(comparison::matches(&self.client, &self.range, snapshot, revision));
+        let matches = match timeout(PATIENCE, &mut matches).await {
+            Ok(matches) => matches,
+            Err(_) => {
+                self.report(client::Error::Timeout.into());
+                matches.await
             }
-        }
+        };
+        matches?.then_some(()).ok_or(Error::HistoryLost)
     }
 
     fn snapshot(&self) -> Snapshot {
@@ -117,16 +110,16 @@ impl Follower {
     }
 
     fn publish(&self, snapshot: Snapshot) {
-        if self
-            .state
-            .send_replace(State {
-                snapshot,
-                staleness: None,
-            })
-            .staleness
-            .is_some()
-        {
+        let staleness = None;
+        let previous = self.state.send_replace(State { snapshot, staleness });
+        if previous.staleness.is_some() {
             tracing::info!(prefix = %self.range.start().escape_ascii(), "the cache is following the cluster again");
+        }
+    }
+
+    fn reassure(&self) {
+        if self.state.borrow().staleness.is_some() {
+            self.publish(self.snapshot());
         }
     }
 

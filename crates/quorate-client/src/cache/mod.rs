@@ -1,9 +1,10 @@
 //! A local copy of a prefix.
 
+mod comparison;
 mod follower;
 pub(crate) mod snapshot;
 
-use crate::keys::bytes;
+use crate::keys::{Outage, bytes};
 use crate::updates::{feed, latest};
 use crate::{Client, Event, Result, Snapshot, Updates};
 pub use follower::Staleness;
@@ -35,7 +36,8 @@ impl Client {
     /// Reads all keys that start with `prefix`, and follows their changes.
     ///
     /// The cache never shows half of a transaction. During an outage it keeps its keys and reports that it is stale.
-    /// After a compaction or a restore, it reads them again.
+    /// Afterwards it continues where it was. It reads them again only if it has missed changes that are compacted,
+    /// or if the cluster was restored.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> quorate_client::Result<()> {
@@ -51,7 +53,7 @@ impl Client {
 
     pub(crate) async fn cache_range(&self, range: KeyRange) -> Result<Cache> {
         let (client, nothing) = (self.clone(), Snapshot::default());
-        let snapshot = self.retries.persist(|| self.read_all(&range, &nothing)).await?;
+        let snapshot = self.read_all(&range, &nothing, Outage::Outlast).await?;
         let first = State {
             snapshot,
             staleness: None,

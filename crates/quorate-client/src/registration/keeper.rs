@@ -7,7 +7,7 @@ use crate::keys::{put, swap};
 use crate::retry::{jitter, pause, random};
 use crate::{Client, Error, KeyValue, Result};
 use bytes::Bytes;
-use client::{ClientBug, KeepAlive, Lapse};
+use client::{ClientBug, KeepAlive, Lapse, Moment, Notice, Watcher};
 use model::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use model::{KeyRange, Rejection};
 use seeded_bugs::seeded_bug;
@@ -16,7 +16,6 @@ use std::fmt;
 use std::time::Duration;
 use support::Backoff;
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 /// Whether a registration is in effect.
 #[derive(Clone, Debug)]
@@ -75,25 +74,28 @@ impl Keeper {
         let attempt = || async {
             // Without the permission to read, a deletion would go unnoticed.
             self.client.read(self.key.clone()).await?;
-            let renewals = self.grant().await?;
-            self.client.raw.put(self.put()).await.map(|_| renewals)
+            let granted = self.grant().await?;
+            self.client.raw.put(self.put()).await.map(|_| granted)
         };
-        loop {
-            match self.client.retries.persist(attempt).await {
+        let (sent, ttl) = loop {
+            match self.client.persist(attempt).await {
                 Err(error) if error.is(Rejection::LeaseNotFound) => {}
-                result => return Ok(result?),
+                result => break result?,
             }
-        }
+        };
+        let mut renewals = self.client.raw.keep_alive(self.lease);
+        renewals.granted(sent, ttl);
+        Ok(renewals)
     }
 
-    pub(super) async fn run(self, renewals: KeepAlive) {
+    pub(super) async fn run(self, mut renewals: KeepAlive) {
         let longest = Duration::from_secs(3).min(self.client.ttl() / 3);
         let mut backoff = Backoff::new(Duration::from_millis(100), longest);
-        let mut renewals = Ok(renewals);
+        let mut revived = Ok(());
         loop {
-            let error = match renewals {
-                Ok(renewals) => tokio::select! {
-                    error = keep_lease(renewals) => error,
+            let error = match revived {
+                Ok(()) => tokio::select! {
+                    error = keep_lease(&mut renewals) => error,
                     Err(error) = self.keep_key() => error,
                 },
                 Err(error) => Error::from(error),
@@ -103,21 +105,22 @@ impl Keeper {
             }
             self.report(RegistrationState::Retrying(error));
             jitter(backoff.pause()).await;
-            renewals = self.client.retries.persist(|| self.revive()).await;
+            revived = self.revive(&mut renewals).await;
         }
     }
 
     /// Tries the old lease first. It survives an outage of the whole cluster, so the key need never disappear.
-    async fn revive(&self) -> client::Result<KeepAlive> {
-        let sent = Instant::now();
-        match self.client.raw.keep_alive_once(self.lease).await?.ttl {
-            ..=0 => self.grant().await,
-            ttl => Ok(self.renewals(sent, ttl)),
+    async fn revive(&self, renewals: &mut KeepAlive) -> client::Result<()> {
+        if !renewals.revive().await? {
+            let (sent, ttl) = self.client.persist(|| self.grant()).await?;
+            renewals.granted(sent, ttl);
         }
+        Ok(())
     }
 
-    async fn grant(&self) -> client::Result<KeepAlive> {
-        let (raw, sent) = (&self.client.raw, Instant::now());
+    /// Returns the TTL, and the time from which it counts.
+    async fn grant(&self) -> client::Result<(Moment, i64)> {
+        let (raw, sent) = (&self.client.raw, Moment::now());
         let request = LeaseGrantRequest {
             id: self.lease,
             ttl: self.client.ttl_seconds.into(),
@@ -127,53 +130,39 @@ impl Keeper {
             Err(error) if error.is(Rejection::LeaseExists) => raw.keep_alive_once(self.lease).await?.ttl,
             granted => granted?.ttl,
         };
-        Ok(self.renewals(sent, ttl))
-    }
-
-    fn renewals(&self, sent: Instant, ttl: i64) -> KeepAlive {
-        let mut renewals = self.client.raw.with_timeout(None).keep_alive(self.lease);
-        renewals.renewed(sent, ttl);
-        renewals
+        Ok((sent, ttl))
     }
 
     /// Corrects the key after each change.
     #[seeded_bug(ClientBug::FightsOverKey, kv.lease() != Some(self.lease) => false)]
     async fn keep_key(&self) -> Result<Infallible> {
         let (client, mut value) = (&self.client, self.value.subscribe());
+        let mut watcher = None;
         loop {
             let wanted = value.borrow_and_update().clone();
-            let (current, revision) = client.retries.persist(|| client.read(self.key.clone())).await?;
+            let (current, revision) = client.persist(|| client.read(self.key.clone())).await?;
             match current {
                 Some(kv) if kv.lease() != Some(self.lease) => self.report(RegistrationState::Displaced(kv)),
                 Some(kv) if kv.value() == wanted => self.report(RegistrationState::Registered),
                 current => {
-                    client
-                        .retries
-                        .persist(|| client.raw.txn(swap(current.as_ref(), self.put())))
-                        .await?;
+                    let write = || client.raw.txn(swap(current.as_ref(), self.put()));
+                    client.persist(write).await?;
                     continue;
                 }
             }
-            tokio::select! {
-                result = self.may_have_changed(revision) => result?,
-                _ = value.changed() => {}
+            let start = || client.watcher(&KeyRange::Single(self.key.clone()), revision);
+            let changed = tokio::select! {
+                changed = may_have_changed(watcher.get_or_insert_with(start)) => changed,
+                _ = value.changed() => Ok(()),
+            };
+            match changed {
+                Err(error) if error.is(Rejection::Compacted) => {
+                    watcher = None;
+                    pause().await;
+                }
+                changed => changed?,
             }
         }
-    }
-
-    /// Waits for a change of the key, or for a gap in the watch, after which a read is cheaper and safer than resuming.
-    async fn may_have_changed(&self, revision: i64) -> Result<()> {
-        let mut watcher = self.client.watcher(&KeyRange::Single(self.key.clone()), revision);
-        loop {
-            match watcher.next_or_interruption().await {
-                Ok(Some(response)) if response.events.is_empty() => {}
-                Ok(Some(_)) => return Ok(()),
-                Err(error) if !error.is(Rejection::Compacted) => return Err(error.into()),
-                _ => break,
-            }
-        }
-        pause().await;
-        Ok(())
     }
 
     fn put(&self) -> PutRequest {
@@ -196,8 +185,17 @@ impl Keeper {
     }
 }
 
+/// Waits for a change of the key, or for a new stream, before which a restore may have changed it without an event.
+async fn may_have_changed(watcher: &mut Watcher) -> client::Result<()> {
+    while !matches!(
+        watcher.next_notice().await?,
+        Notice::Response(_) | Notice::Confirmed { .. }
+    ) {}
+    Ok(())
+}
+
 /// Renews a lease for as long as that works, and returns why it has stopped working.
-async fn keep_lease(mut renewals: KeepAlive) -> Error {
+async fn keep_lease(renewals: &mut KeepAlive) -> Error {
     while let Ok(Some(_)) = renewals.next().await {}
     match renewals.lapse() {
         Lapse::Failed(error) => Error::from(error),

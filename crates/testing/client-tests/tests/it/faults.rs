@@ -40,10 +40,12 @@ async fn fail_one_member(store: Store, test: &str) {
             let failed = cluster.leader().await;
             let mut endpoints = cluster.endpoints();
             endpoints.rotate_left(failed);
-            let client = Client::connect(&endpoints)
-                .await
-                .unwrap()
-                .with_ttl(Duration::from_secs(20));
+            // Unlike `Client::connect`, this begins with the first endpoint.
+            let client = client::Client::connect(client::Options {
+                endpoints: endpoints.clone(),
+                ..Default::default()
+            });
+            let client = Client::from(client.await.unwrap()).with_ttl(Duration::from_secs(20));
             let (me, guard) = (
                 client.register("s/me", fault).await.unwrap(),
                 client.lock("job").await.unwrap(),
@@ -167,7 +169,7 @@ async fn a_cut_off_client_catches_up_after_a_compaction(store: Store) {
     assert!(matches!(soon(events.next()).await, Some(Err(Error::HistoryLost))));
 }
 
-async fn restore(store: Store, cluster: &mut Cluster) {
+pub(crate) async fn restore(store: Store, cluster: &mut Cluster) {
     let (initial, file) = (cluster.initial_cluster(), cluster.dir().join("snapshot"));
     let member = &mut cluster.members[0];
     member.kill();

@@ -24,6 +24,7 @@ mod command;
 mod faults;
 mod jobs;
 mod recipes;
+mod sharing;
 mod world;
 
 use client::ClientBug;
@@ -37,6 +38,12 @@ seeded_bugs::test_detection!(the_scenarios_find_each_seeded_bug, ClientBug, || {
             }
             ClientBug::ResumesAfterRestore | ClientBug::KeepsDeletedKeys => {
                 faults::a_restore_leaves_nobody_waiting(Quorate).await
+            }
+            ClientBug::DeposedHolderNotTold => {
+                sharing::a_deposed_leader_knows_in_any_style_of_use(Quorate).await
+            }
+            ClientBug::CacheSkipsComparison => {
+                sharing::a_cache_notices_a_restore_that_it_slept_through(Quorate).await
             }
             ClientBug::FightsOverKey => recipes::a_registration_returns_but_does_not_fight(Quorate).await,
             ClientBug::UnfencedWrite => recipes::a_lost_lock_stops_its_work_and_its_writes(Quorate).await,

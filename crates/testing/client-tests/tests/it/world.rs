@@ -16,7 +16,11 @@ pub(crate) enum Store {
 
 impl Store {
     pub(crate) fn prepare(self, size: usize) -> Cluster {
-        let setup = Setup::default()
+        self.prepare_from(Setup::default(), size)
+    }
+
+    pub(crate) fn prepare_from(self, setup: Setup, size: usize) -> Cluster {
+        let setup = setup
             .flag("--bcrypt-cost=4")
             .flag("--heartbeat-interval=50")
             .flag("--election-timeout=500");
