@@ -18,6 +18,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::watch;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
@@ -53,6 +54,7 @@ struct Shared {
     watches: AssertUnwindSafe<Background<Multiplexer>>,
     leases: AssertUnwindSafe<Background<Leases>>,
     retries: AssertUnwindSafe<Retries>,
+    wakeups: AssertUnwindSafe<watch::Sender<()>>,
 }
 
 impl Shared {
@@ -70,6 +72,7 @@ impl Shared {
             watches: AssertUnwindSafe(Background::new(watches)),
             leases: AssertUnwindSafe(Background::new(Leases::default())),
             retries: AssertUnwindSafe(Retries::default()),
+            wakeups: AssertUnwindSafe(watch::Sender::new(())),
             options,
         }))
     }
@@ -172,6 +175,11 @@ impl Client {
 
     pub(crate) fn leases(&self) -> &Background<Leases> {
         &self.shared.leases
+    }
+
+    /// Changes when the machine wakes up, as long as the client has a [`KeepAlive`](crate::KeepAlive).
+    pub(crate) fn wakeups(&self) -> &watch::Sender<()> {
+        &self.shared.wakeups
     }
 
     /// Like [`outlast_outage`], for the handles of a program. Only a few of their calls run at a time, and only one

@@ -4,7 +4,8 @@
 
 use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
 #[cfg(any(target_os = "linux", target_os = "android"))]
 const CLOCK: ClockId = ClockId::Boottime;
@@ -12,8 +13,10 @@ const CLOCK: ClockId = ClockId::Boottime;
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
 const CLOCK: ClockId = ClockId::Monotonic;
 
-/// How late a sleeping task may notice that its deadline has passed during a suspension.
-const NAP_MAX: Duration = Duration::from_millis(800);
+/// Time between two looks at the clocks.
+const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// The least difference between the clocks that is taken for a suspension.
+const SUSPENSION_MIN: Duration = Duration::from_millis(50);
 
 /// A point in time, on Tokio's clock and on one that never stands still.
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +52,18 @@ impl Moment {
     }
 }
 
+/// Reports each time that the machine wakes up after `since`, so that thousands of deadlines need not look for themselves.
+pub(crate) async fn report_wakeups(mut since: Moment, wakeups: &watch::Sender<()>) {
+    loop {
+        sleep(LOOK_INTERVAL).await;
+        let now = Moment::now();
+        if since.elapsed() > since.instant.elapsed() + SUSPENSION_MIN {
+            since = now;
+            wakeups.send_replace(());
+        }
+    }
+}
+
 /// The end of a period.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deadline {
@@ -61,10 +76,11 @@ impl Deadline {
         self.length.saturating_sub(self.start.elapsed())
     }
 
-    /// Waits until no more than `margin` is left.
-    pub(crate) async fn within(self, margin: Duration) {
+    /// Waits until no more than `margin` is left. Needs [`report_wakeups`].
+    pub(crate) async fn within(self, margin: Duration, wakeups: &watch::Sender<()>) {
+        let mut wakeups = wakeups.subscribe();
         while let Some(left) = self.left().checked_sub(margin).filter(|left| !left.is_zero()) {
-            tokio::time::sleep(left.min(NAP_MAX)).await;
+            _ = tokio::time::timeout(left, wakeups.changed()).await;
         }
     }
 }
@@ -74,16 +90,25 @@ mod tests {
     use super::*;
 
     /// Fault: a laptop wakes up, and believes in a lock that somebody else has taken meanwhile.
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_deadline_passes_while_the_machine_is_suspended() {
-        // By Tokio's clock, the period has not even begun.
-        let start = Moment {
-            instant: Instant::now() + Duration::from_secs(3600),
-            ..Moment::now()
+        let (start, length) = (Moment::now(), 2 * LOOK_INTERVAL);
+        let (deadline, wakeups) = (Deadline { start, length }, watch::Sender::new(()));
+        // Tokio's clock stands still while this runs.
+        let suspension = || {
+            while !deadline.left().is_zero() {
+                std::thread::park_timeout(deadline.left());
+            }
         };
-        let length = Duration::from_millis(20);
-        let deadline = Deadline { start, length };
-        let passed = tokio::time::timeout(Duration::from_secs(60), deadline.within(Duration::ZERO));
-        assert!(passed.await.is_ok() && deadline.left().is_zero());
+        let machine = async {
+            suspension();
+            report_wakeups(start, &wakeups).await;
+        };
+        tokio::select! {
+            biased;
+            () = deadline.within(Duration::ZERO, &wakeups) => {}
+            () = machine => {}
+        }
+        assert!(deadline.left().is_zero() && start.instant.elapsed() < length * 3 / 4);
     }
 }

@@ -43,6 +43,7 @@ impl Client {
     /// Renews a lease at each call of [`KeepAlive::next`]. All leases of a client share one stream.
     pub fn keep_alive(&self, id: i64) -> KeepAlive {
         self.leases().with(|leases| leases.handles += 1);
+        self.leases().start(|| Renewer::new(self).run(Moment::now()));
         KeepAlive {
             client: self.clone(),
             id,
@@ -138,11 +139,11 @@ impl KeepAlive {
     }
 
     async fn renew_before(&mut self, expiry: Deadline) -> Option<Answer> {
-        let ttl = expiry.length;
-        expiry.within(ttl - ttl / 3).await;
+        let (ttl, wakeups) = (expiry.length, self.client.wakeups().clone());
+        expiry.within(ttl - ttl / 3, &wakeups).await;
         let answer = tokio::select! {
             biased;
-            () = expiry.within(Duration::ZERO) => return None,
+            () = expiry.within(Duration::ZERO, &wakeups) => return None,
             answer = self.renew(PATIENCE_MAX.min(ttl / 6)) => answer,
         };
         (!expiry.left().is_zero()).then_some(answer)
@@ -161,9 +162,7 @@ impl KeepAlive {
                     lapse: self.lapse.clone(),
                 },
             };
-            let leases = self.client.leases();
-            let ticket = leases.change(|leases| leases.renewals.want(want));
-            leases.start(|| Renewer::new(&self.client).run());
+            let ticket = self.client.leases().change(|leases| leases.renewals.want(want));
             (ticket, receiver)
         });
         match answer.await {

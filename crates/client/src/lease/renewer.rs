@@ -4,7 +4,7 @@ use super::renewals::{Renewals, Stream};
 use super::waiter::Waiter;
 use crate::background::optional;
 use crate::call::PAUSE;
-use crate::clock::Moment;
+use crate::clock::{Moment, report_wakeups};
 use crate::duplex::{Duplex, End, Failure, Streak};
 use crate::{Client, Error};
 use api::etcdserverpb::lease_client::LeaseClient;
@@ -45,7 +45,15 @@ impl Renewer {
         }
     }
 
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(self, began: Moment) {
+        let wakeups = self.client.wakeups().clone();
+        tokio::select! {
+            () = self.renew() => {}
+            () = report_wakeups(began, &wakeups) => {}
+        }
+    }
+
+    async fn renew(mut self) {
         while !self.stop_if_idle() {
             self.send();
             let (late_at, next_at) = self.with(|renewals| (renewals.late_at(), renewals.next_request_at()));

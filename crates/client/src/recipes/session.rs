@@ -21,7 +21,10 @@ pub struct Session {
 
 /// The earliest time at which the cluster lets a lease expire. The channel is closed when the renewals end.
 #[derive(Clone)]
-pub(crate) struct Expiry(watch::Receiver<Deadline>);
+pub(crate) struct Expiry {
+    deadline: watch::Receiver<Deadline>,
+    wakeups: watch::Sender<()>,
+}
 
 impl Expiry {
     pub fn has_passed(&self) -> bool {
@@ -29,11 +32,11 @@ impl Expiry {
     }
 
     fn is_within(&self, margin: Duration) -> bool {
-        self.0.has_changed().is_err() || self.0.borrow().left() <= margin
+        self.deadline.has_changed().is_err() || self.deadline.borrow().left() <= margin
     }
 
     async fn within(&self, margin: Duration) {
-        let mut times = self.0.clone();
+        let mut times = self.deadline.clone();
         loop {
             let expiry = *times.borrow_and_update();
             tokio::select! {
@@ -41,7 +44,7 @@ impl Expiry {
                 renewed = times.changed() => if renewed.is_err() {
                     return;
                 },
-                () = expiry.within(margin) => return,
+                () = expiry.within(margin, &self.wakeups) => return,
             }
         }
     }
@@ -81,7 +84,10 @@ impl Session {
         Ok(Session {
             client: client.clone(),
             lease,
-            expiry: Expiry(expiry),
+            expiry: Expiry {
+                deadline: expiry,
+                wakeups: client.wakeups().clone(),
+            },
             lapse,
             renewal,
             claims: Claims::default(),

@@ -47,17 +47,16 @@ pub(super) async fn run(client: Client) {
                     watches.with(|watches| watches.fail(&error));
                     (None, PAUSE)
                 }
-                Failure::Token(error) => {
-                    watches.with(|watches| watches.reject_token(&error));
-                    match stream.log_in().await {
-                        Ok(()) => (None, Duration::ZERO),
-                        Err(error) if error.is_transient() => (Some(error), PAUSE),
-                        Err(error) => {
+                Failure::Token(rejection) => match stream.log_in().await {
+                    Err(error) if error.is_transient() => (Some(error), PAUSE),
+                    login => {
+                        watches.with(|watches| watches.reject_token(&rejection));
+                        if let Err(error) = login {
                             watches.with(|watches| watches.fail_login(&error));
-                            (None, PAUSE)
                         }
+                        (None, Duration::ZERO)
                     }
-                }
+                },
             },
         };
         drop(stream);

@@ -102,13 +102,15 @@ pub(crate) async fn a_cache_notices_a_restore_that_it_slept_through(store: Store
     }
     cluster.members[0].save_snapshot(&cluster.dir().join("snapshot"));
     direct.put("rewritten/a", "before").await.unwrap();
+    direct.put("rewritten/b", "after").await.unwrap();
+    direct.put("large/a", [0; 10_000]).await.unwrap();
     direct.delete("deleted/a").await.unwrap();
     direct.put("lost/a", "").await.unwrap();
     let proxy = TcpProxy::start(cluster.members[0].client_port).await;
     let client = Client::connect([format!("127.0.0.1:{}", proxy.port)])
         .await
         .unwrap();
-    let prefixes = ["rewritten/", "deleted/", "lost/", "added/", "changed/"];
+    let prefixes = ["rewritten/", "large/", "deleted/", "lost/", "added/", "changed/"];
     let caches = try_join_all(prefixes.map(|prefix| client.cache(prefix)))
         .await
         .unwrap();
@@ -116,7 +118,14 @@ pub(crate) async fn a_cache_notices_a_restore_that_it_slept_through(store: Store
     proxy.stall(true);
     restore(store, &mut cluster).await;
     let mut writer = cluster.client().await;
-    for key in ["rewritten/a", "added/b", "changed/a", "other"] {
+    for key in [
+        "rewritten/a",
+        "rewritten/b",
+        "large/a",
+        "added/b",
+        "changed/a",
+        "other",
+    ] {
         writer.put(key, "after", None).await.unwrap();
     }
     proxy.cut();
