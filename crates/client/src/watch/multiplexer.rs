@@ -321,7 +321,10 @@ impl Multiplexer {
                 watch.confirm(response);
                 stream.wants_report |= watch.is_report_owed;
             }
-            (Purpose::Swap(_), Phase::Active(old)) if revision < watch.cursor.next() => {
+            // An earlier revision is that of a restored cluster behind a proxy, which is about to end the old watcher.
+            (Purpose::Swap(_), Phase::Active(old))
+                if old.created_at <= revision && revision < watch.cursor.next() =>
+            {
                 stream.remove(old.id);
                 watch.cursor.attach(revision, true);
                 stream.wants_report = true;

@@ -305,6 +305,21 @@ fn each_consumer_gets_its_events_once_or_knows_that_it_is_behind() {
     }
 }
 
+/// Fault: behind a proxy, the swap takes away the watcher that would have reported a restore.
+#[test]
+fn a_watcher_is_not_swapped_for_one_in_a_restored_cluster() {
+    for (revision, stays) in [(10, false), (3, true)] {
+        let mut world = World::new(0);
+        (world.kind, world.server) = (Kind::Recent, Server::new(Kind::Recent));
+        world.history.resize(10, u8::MAX);
+        world.add(11);
+        world.settle(1).unwrap();
+        world.server.stuck_at = Some(revision);
+        world.settle(8).unwrap();
+        assert_eq!((world.server.watchers(), world.server.has_watcher(1)), (1, stays));
+    }
+}
+
 seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, WatchBug, || {
     (0..1000).any(|seed| run(seed).is_err())
 });

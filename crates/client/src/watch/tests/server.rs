@@ -60,6 +60,10 @@ impl Server {
         self.watchers.len()
     }
 
+    pub(super) fn has_watcher(&self, id: i64) -> bool {
+        self.watchers.contains_key(&id)
+    }
+
     pub(super) fn is_busy(&self) -> bool {
         let queued = self.requests.len() + self.control.len() + self.events.len() + self.sent.len();
         !self.is_dead && queued > 0
