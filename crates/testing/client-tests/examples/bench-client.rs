@@ -255,7 +255,9 @@ async fn handles(cluster: &mut Cluster, writer: &Client, name: &str, endpoints: 
          registrations were never deleted"
     );
     let ended = stream::iter(registrations).map(quorate_client::Registration::deregister);
-    Ok(ended.buffer_unordered(50).try_collect().await?)
+    // Those that fail continue in the background.
+    ended.buffer_unordered(50).count().await;
+    Ok(())
 }
 
 async fn deposed(cluster: &Cluster, client: &Client) -> Result {

@@ -84,12 +84,11 @@ impl Server {
         match self.requests.pop_front() {
             Some(RequestUnion::CreateRequest(request)) => self.create(&request, revision),
             Some(RequestUnion::CancelRequest(request)) => {
-                if self.watchers.remove(&request.watch_id).is_some() {
-                    self.control.push_back(WatchResponse {
-                        canceled: true,
-                        ..response(request.watch_id, revision)
-                    });
-                }
+                let removed = self.watchers.remove(&request.watch_id);
+                self.control.extend(removed.map(|_| WatchResponse {
+                    canceled: true,
+                    ..response(request.watch_id, revision)
+                }));
             }
             Some(RequestUnion::ProgressRequest(_)) => {
                 let is_synced = |(_, next, start): &(u8, i64, i64)| *next > revision && *start <= revision;
