@@ -5,6 +5,7 @@ use crate::error::is_token_rejection;
 use crate::lease::waiter::Leases;
 use crate::login::Logins;
 use crate::retries::{Lane, Retries, random};
+use crate::transport::direct::DirectChannel;
 use crate::transport::failure::{handshake_failure, is_refused, outcome};
 use crate::watch::multiplexer::Multiplexer;
 use crate::{Error, Failover, Link, Options, Result, Retry};
@@ -20,7 +21,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tonic::metadata::{Ascii, MetadataValue};
-use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
 /// Pause before a long-running task tries again.
@@ -66,7 +66,7 @@ impl Shared {
     ) -> Result<Arc<Shared>> {
         let watches = Multiplexer::new(options.credentials.is_some(), options.response_bytes_max);
         Ok(Arc::new(Shared {
-            failover: Failover::new(addresses, &options, |_| Ok(()))?,
+            failover: Failover::new(addresses, &options, |_| Ok(()))?.with_direct_probes(),
             token: Mutex::new(token),
             logins: Logins::default(),
             watches: AssertUnwindSafe(Background::new(watches)),
@@ -197,7 +197,7 @@ impl Client {
         &self,
         retry: Retry,
         request: Q,
-        call: impl Fn(Channel, Request<Q>) -> F,
+        call: impl Fn(DirectChannel, Request<Q>) -> F,
     ) -> Result<A>
     where
         Q: Message + Clone,
@@ -211,7 +211,7 @@ impl Client {
                 message: format!("trying to send message larger than max ({bytes} vs. {bytes_max})"),
             });
         }
-        let attempt = |link: &Arc<Link<()>>| call(link.channel(), self.request(request.clone()));
+        let attempt = |link: &Arc<Link<()>>| call(link.direct(), self.request(request.clone()));
         let logins = self.logins();
         let result = self.within(self.authorized(retry, attempt)).await;
         if matches!(result, Err(Error::Timeout)) {
@@ -232,14 +232,18 @@ impl Client {
         }
     }
 
-    /// Opens a stream. The timeout does not apply to it.
-    pub(crate) async fn open<Q, A, F>(&self, request: Q, call: impl Fn(Channel, Request<Q>) -> F) -> Result<A>
+    /// Opens a stream. The timeout applies until the server has accepted it.
+    pub(crate) async fn open<Q, A, F>(
+        &self,
+        request: Q,
+        call: impl Fn(DirectChannel, Request<Q>) -> F,
+    ) -> Result<A>
     where
         Q: Clone,
         F: Future<Output = Result<Response<A>, Status>>,
     {
-        let attempt = |link: &Arc<Link<()>>| call(link.channel(), self.request(request.clone()));
-        self.authorized(Retry::Idempotent, attempt).await
+        let attempt = |link: &Arc<Link<()>>| call(link.direct(), self.request(request.clone()));
+        self.within(self.authorized(Retry::Idempotent, attempt)).await
     }
 
     /// Makes a call, and repeats it after a new login if its token is rejected. Only shared streams do this themselves.
@@ -341,7 +345,7 @@ impl Client {
         };
         let request = AuthenticateRequest { name, password };
         let attempt = |link: &Arc<Link<()>>| {
-            let (mut service, mut request) = (AuthClient::new(link.channel()), Request::new(request.clone()));
+            let (mut service, mut request) = (AuthClient::new(link.direct()), Request::new(request.clone()));
             if self.login == Login::Status {
                 request
                     .metadata_mut()

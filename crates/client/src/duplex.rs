@@ -1,12 +1,14 @@
 //! A stream of requests and responses that many handles share, and what its end means.
 
 use crate::call::PAUSE;
+use crate::transport::direct::TransportError;
 use crate::transport::failover::HEAD_START;
 use crate::transport::failure::{handshake_failure, is_broken, is_wrong_endpoint};
 use crate::{Client, Error, Link, Result, is_resumable};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
 use http_body_util::BodyExt;
+use hyper::body::Incoming;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -21,7 +23,7 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Responses that are handled at a time, so that the requests that follow from them share a frame.
 const BATCH_MAX: usize = 256;
 
-type Transport = BoxCloneService<http::Request<Body>, http::Response<Body>, tonic::transport::Error>;
+type Transport = BoxCloneService<http::Request<Body>, http::Response<Body>, TransportError>;
 
 pub(crate) struct Duplex<Q, A> {
     client: Client,
@@ -77,8 +79,8 @@ impl<Q: Send + 'static, A: Send + 'static> Duplex<Q, A> {
         let (connection, has_data) = (link.connection(), Arc::new(AtomicBool::new(false)));
         let noted = Arc::clone(&has_data);
         let transport = link
-            .channel()
-            .map_response(move |response: http::Response<Body>| {
+            .direct()
+            .map_response(move |response: http::Response<Incoming>| {
                 response.map(|body| {
                     Body::new(body.map_frame(move |frame| {
                         noted.store(true, Ordering::Relaxed);

@@ -20,6 +20,9 @@ use tonic::transport::Channel;
 /// Minimum time between pings, as in grpc-go. Servers disconnect clients that ping more often than every few seconds.
 const PING_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
+/// The largest window of HTTP/2, so that streams that nobody reads cannot hold up the renewals of leases.
+pub(crate) const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
+
 /// The last TLS alert from a server, until [`LastTlsAlert::take`]. With TLS 1.3 the handshake is over for the client before
 /// the server checks the client's certificate. The alert then arrives in place of the response, and the transport only
 /// reports that the connection was closed.
@@ -122,7 +125,7 @@ impl Dialer {
         &self.alert
     }
 
-    async fn socket(self) -> io::Result<TokioIo<Socket>> {
+    pub(crate) async fn socket(self) -> io::Result<TokioIo<Socket>> {
         let opened = self.opened.lock().ok().and_then(|mut opened| opened.take());
         let socket = match opened {
             Some((socket, at)) if at.elapsed() < OPENED_AHEAD_MAX => socket,
@@ -185,22 +188,14 @@ pub(crate) fn transport(
     options: &Options,
 ) -> Result<tonic::transport::Endpoint> {
     let invalid = |reason: String| invalid(endpoint, reason);
-    let (authority, secure) = (dialer.authority(), dialer.encryption.is_some());
     // The transport rejects `https` without its own TLS. It gets an `http` URL, and the real scheme as the origin.
-    let origin = format!("{}://{authority}", if secure { "https" } else { "http" });
-    let origin: Uri = origin.parse().map_err(|_| invalid("not host:port".into()))?;
-    // A member sends only those clients to other members that it knows to cope.
-    let user_agent = match options.endpoints.len() {
-        0 | 1 => "quorate-client/single",
-        _ => "quorate-client/failover",
-    };
+    let (authority, origin) = (dialer.authority(), origin(endpoint, dialer)?);
     let mut target = Channel::from_shared(format!("http://{authority}"))
         .map_err(|error| invalid(error.to_string()))?
-        .user_agent(user_agent)
+        .user_agent(user_agent(options))
         .map_err(|error| invalid(error.to_string()))?
         .origin(origin)
-        // The largest window of HTTP/2, so that watches that nobody reads cannot hold up the renewals of leases.
-        .initial_connection_window_size((1 << 31) - 1)
+        .initial_connection_window_size(CONNECTION_WINDOW)
         // Each late frame of a canceled call counts as an error, and by default 1,024 of them close the connection.
         .http2_max_local_error_reset_streams(None)
         .tcp_nodelay(true);
@@ -209,11 +204,36 @@ pub(crate) fn transport(
     }
     if let Some((interval, timeout)) = options.keep_alive {
         target = target
-            .http2_keep_alive_interval(interval.max(PING_INTERVAL_MIN))
+            .http2_keep_alive_interval(ping_interval(interval))
             .keep_alive_while_idle(options.keep_alive_while_idle)
             .keep_alive_timeout(timeout);
     }
     Ok(target)
+}
+
+/// Returns the scheme and the authority of requests.
+pub(crate) fn origin(endpoint: &str, dialer: &Dialer) -> Result<Uri> {
+    let scheme = if dialer.encryption.is_some() {
+        "https"
+    } else {
+        "http"
+    };
+    let origin = format!("{scheme}://{}", dialer.authority());
+    origin
+        .parse()
+        .map_err(|_| invalid(endpoint, "not host:port".into()))
+}
+
+/// A member sends only those clients to other members that it knows to cope.
+pub(crate) fn user_agent(options: &Options) -> &'static str {
+    match options.endpoints.len() {
+        0 | 1 => "quorate-client/single",
+        _ => "quorate-client/failover",
+    }
+}
+
+pub(crate) fn ping_interval(wanted: Duration) -> Duration {
+    wanted.max(PING_INTERVAL_MIN)
 }
 
 fn invalid(endpoint: &str, reason: String) -> Error {

@@ -54,6 +54,12 @@ impl<T> Failover<T> {
         }
     }
 
+    /// For a user of [`Link::direct`].
+    pub(crate) fn with_direct_probes(self) -> Self {
+        self.read().iter().for_each(|link| link.probe_directly());
+        self
+    }
+
     /// Replaces the endpoints, unless there are none. Keeps the connections to those that remain, and the one in use.
     /// Returns whether anything changed.
     pub fn set_addresses(

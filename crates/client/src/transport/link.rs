@@ -1,6 +1,7 @@
 //! One endpoint of a cluster: its connection, and whether it works.
 
-use super::connection::{Dialer, lazy_channel, transport};
+use super::connection::{Dialer, lazy_channel, origin, transport};
+use super::direct::DirectChannel;
 use crate::{Options, Result};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -24,6 +25,9 @@ pub struct Link<T> {
 
 struct State {
     channel: Channel,
+    /// What a `Client` uses instead. Probes take the same way as calls.
+    direct: DirectChannel,
+    probes_directly: bool,
     /// The number of channels that came before it.
     connection: u64,
     /// The last finding, and the time until which it holds.
@@ -47,6 +51,8 @@ impl<T> Link<T> {
             address: address.to_owned(),
             state: Mutex::new(State {
                 channel: lazy_channel(&transport, &dialer),
+                direct: DirectChannel::new(&dialer, origin(address, &dialer)?, options),
+                probes_directly: false,
                 connection: 0,
                 health: None,
             }),
@@ -67,6 +73,14 @@ impl<T> Link<T> {
         self.state().channel.clone()
     }
 
+    pub(crate) fn direct(&self) -> DirectChannel {
+        self.state().direct.clone()
+    }
+
+    pub(crate) fn probe_directly(&self) {
+        self.state().probes_directly = true;
+    }
+
     /// Returns the data of the user.
     pub fn data(&self) -> &T {
         &self.data
@@ -83,6 +97,7 @@ impl<T> Link<T> {
         let mut state = self.state();
         if state.connection == failed {
             state.connection += 1;
+            state.direct = state.direct.another();
             state.channel = lazy_channel(&self.transport, &self.dialer);
         }
     }
@@ -113,7 +128,12 @@ impl<T> Link<T> {
         }
         let mut request = tonic::Request::new(HealthCheckRequest::default());
         require_leader(&mut request);
-        let health = match HealthClient::new(self.channel()).check(request).await {
+        let probes_directly = self.state().probes_directly;
+        let response = match probes_directly {
+            true => HealthClient::new(self.direct()).check(request).await,
+            false => HealthClient::new(self.channel()).check(request).await,
+        };
+        let health = match response {
             Ok(response) if response.get_ref().status() == ServingStatus::Serving => Health::Works,
             Err(status) if super::failure::is_broken(&status) => Health::Unreachable,
             _ => Health::Limited,

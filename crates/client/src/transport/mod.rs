@@ -1,6 +1,7 @@
 //! Connections to the endpoints of a cluster, and the choice among them. Knows no method of the API.
 
 pub mod connection;
+pub(crate) mod direct;
 pub mod failover;
 pub mod failure;
 pub mod http1;
