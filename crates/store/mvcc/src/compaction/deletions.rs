@@ -13,9 +13,9 @@ use storage::{Batch, ColumnFamily, Snapshot};
 
 /// Key of the [`Extent`], and prefix of the numbered rows.
 const KEY: &[u8] = b"mvcc/deleted";
-const ROWS_MAX: u32 = 64;
+const ROWS_MAX: u32 = 128;
 /// Limit of the rows after the first.
-const APPENDED_BYTES_MAX: usize = 512 << 10;
+const APPENDED_BYTES_MAX: usize = 1 << 20;
 
 /// The deletions of one compaction step.
 #[derive(Default)]
@@ -47,9 +47,14 @@ impl Deletions {
             .map(|number| read_row(rows, number))
             .collect::<Result<_>>()?;
         let all = stored.iter().map(|row| &row[..]).chain([&self.row[..]]);
-        let all: Vec<Span<'_>> = all.flat_map(Span::decode_all).collect::<Result<_>>()?;
+        let mut spans = Vec::new();
+        for row in all {
+            for span in Span::decode_all(row) {
+                spans.push(span?);
+            }
+        }
         let mut merged = Vec::new();
-        for span in spans::merge(all, spans::LIMITS) {
+        for span in spans::merge(spans, spans::LIMITS) {
             span.encode(&mut merged);
         }
         batch.put(ColumnFamily::Meta, row_key(0), merged);

@@ -7,7 +7,6 @@
 use super::deletions::corrupt;
 use crate::Result;
 use model::{KeyRange, Revision};
-use prost::encoding::{decode_varint, encode_varint};
 use std::cmp::Reverse;
 use std::ops::Bound;
 
@@ -53,10 +52,10 @@ impl<'a> Span<'a> {
     }
 
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        encode_varint(self.revision.0 as u64, out);
+        out.extend_from_slice(&self.revision.0.to_be_bytes());
         let last = if self.is_one_key() { &[] } else { self.last };
         for key in [self.first, last] {
-            encode_varint(key.len() as u64, out);
+            out.extend_from_slice(&(key.len() as u16).to_be_bytes());
             out.extend_from_slice(key);
         }
     }
@@ -73,10 +72,10 @@ impl<'a> Span<'a> {
     }
 
     fn decode(row: &mut &'a [u8]) -> Option<Span<'a>> {
-        let revision = Revision(decode_varint(row).ok()? as i64);
+        let revision = Revision(i64::from_be_bytes(row.split_off(..8)?.try_into().ok()?));
         let mut key = || {
-            let len = usize::try_from(decode_varint(row).ok()?).ok()?;
-            row.split_off(..len)
+            let len = u16::from_be_bytes(row.split_off(..2)?.try_into().ok()?);
+            row.split_off(..usize::from(len))
         };
         let (first, last) = (key()?, key()?);
         let last = if last.is_empty() { first } else { last };
@@ -305,7 +304,7 @@ mod tests {
     fn a_cut_row_is_an_error() {
         let mut row = Vec::new();
         Span::of_key(b"key", Revision(300)).encode(&mut row);
-        assert_eq!(row, b"\xac\x02\x03key\x00");
+        assert_eq!(row, b"\0\0\0\0\0\0\x01\x2c\0\x03key\0\0");
         for len in 1..row.len() {
             assert!(matches!(
                 Vec::from_iter(Span::decode_all(&row[..len]))[..],

@@ -67,7 +67,7 @@ fn play(seed: u64) -> u64 {
     let mut continued = 0;
     // In long runs, the store merges its record before the clients return.
     let (steps, has_operator) = if seed.is_multiple_of(5) {
-        (1500, false)
+        (2500, false)
     } else {
         (300, true)
     };
