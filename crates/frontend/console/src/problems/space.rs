@@ -10,6 +10,15 @@ pub(super) fn advice(status: Option<&MemberStatus>, health: Option<&MemberHealth
     let (used, quota) = status.map_or((0, 0), |status| (status.db_in_use_bytes, status.db_quota_bytes));
     let size = |bytes: i64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
     let warning = "Compacted changes can no longer be rolled back.";
+    // Only members with `compact-when-full` report this size. They free the space and clear the alarm by themselves.
+    if let Some(live) = health.map(|health| health.live_bytes).filter(|live| *live > 0) {
+        return format!(
+            "Current keys take {} of the quota of {}. If that is most of it, delete those that are not needed: `quoratectl du` \
+             shows their sizes. The members then free the space and clear an alarm by themselves.",
+            size(live),
+            size(quota)
+        );
+    }
     match health.map(|health| health.history_bytes.min(used)) {
         _ if used < quota / 4 * 3 => format!(
             "Only {} of the quota of {} are in use. Run {defrag}.",

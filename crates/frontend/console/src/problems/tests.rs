@@ -348,5 +348,5 @@ fn history_is_no_problem_if_the_member_discards_it() {
     };
     assert!(found(0)[0].advice.contains("set `compact-when-full`"));
     assert_eq!(found(10), []);
-    assert!(found(88)[0].advice.contains("Delete keys"));
+    assert!(found(88)[0].advice.contains("delete those that are not needed"));
 }
