@@ -6,21 +6,11 @@ use std::collections::HashMap;
 use std::fs;
 use std::process::Command;
 
-const SHELLS: [&str; 8] = ["sh", "ash", "bash", "busybox", "dash", "ksh", "mksh", "zsh"];
-
 pub(super) struct Process {
     pub pid: Pid,
     pub parent: Pid,
     /// Its name in `/proc`. It is not `pid` if `/proc` was mounted outside of this PID namespace.
     entry: i32,
-}
-
-impl Process {
-    pub(super) fn is_shell(&self) -> bool {
-        // The name of the process would be that of its script.
-        let program = fs::read_link(format!("/proc/{}/exe", self.entry));
-        program.is_ok_and(|program| SHELLS.iter().any(|shell| program.ends_with(shell)))
-    }
 }
 
 /// Returns whether descendants can be found.

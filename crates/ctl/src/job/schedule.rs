@@ -6,8 +6,6 @@ use std::time::Duration;
 const LEFTOVER_DELAY: Duration = Duration::from_secs(1);
 /// Time between SIGTERM and SIGKILL for them. It is that of `docker stop`.
 const LEFTOVER_GRACE: Duration = Duration::from_secs(10);
-/// Time for a shell to pass a signal on by itself. It runs no trap while it waits for a command in the foreground.
-const SHELL_DELAY: Duration = Duration::from_secs(2);
 /// Interval of SIGKILL, which is repeated because a process can start another just before it is hit.
 pub(super) const KILL_INTERVAL: Duration = Duration::from_millis(20);
 /// Time after which processes that survive SIGKILL are reported.
@@ -17,8 +15,6 @@ pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Step {
     ReportOverdue,
-    /// Passes the signal to stop on to the programs that shells were waiting for when it arrived.
-    BypassShells,
     /// Sends SIGTERM to all processes.
     Terminate,
     /// Sends SIGKILL to all processes.
@@ -37,10 +33,6 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    pub(super) fn on_stop_signal(&mut self, now: Duration) {
-        self.add(now + SHELL_DELAY, Step::BypassShells);
-    }
-
     pub(super) fn on_exit(&mut self, now: Duration) {
         self.stop(now + LEFTOVER_DELAY, LEFTOVER_GRACE);
     }
@@ -69,7 +61,6 @@ impl Schedule {
         let (at, step) = (self.next_time()? <= now).then(|| self.steps.remove(0))?;
         match step {
             Step::ReportOverdue => self.stop(at, self.deadline_grace),
-            Step::BypassShells => {}
             Step::Terminate => self.has_terminated = true,
             // A process that cannot be killed may run for days.
             Step::Kill if self.is_stuck => self.add(now + KILL_TIMEOUT, Step::Kill),
@@ -115,8 +106,7 @@ mod tests {
     #[test]
     fn a_command_may_take_any_time_to_stop_but_its_leftovers_may_not() {
         let mut schedule = Schedule::default();
-        schedule.on_stop_signal(seconds(0));
-        assert_eq!(steps_until(&mut schedule, 1000), [(2, Step::BypassShells)]);
+        assert_eq!(steps_until(&mut schedule, 1000), []);
         schedule.on_exit(seconds(1000));
         assert_eq!(schedule.take(seconds(1000)), None);
         assert_eq!(

@@ -91,10 +91,6 @@ struct Run {
     /// `None` after it has ended, when its ID can be reused.
     command: Option<Pid>,
     schedule: Schedule,
-    /// Processes that get a signal to stop unless their shell ends first.
-    behind_shells: Vec<(Pid, Received)>,
-    /// Processes that the supervisor has told to stop. A second signal makes many servers quit hard.
-    told: Vec<Pid>,
     was_signaled: bool,
 }
 
@@ -135,7 +131,6 @@ impl Supervisor {
             }
             match run.schedule.take(now()) {
                 Some(Step::ReportOverdue) => self.report(Report::Overdue),
-                Some(Step::BypassShells) => run.bypass_shells(self.terminal_group),
                 Some(Step::Terminate) => {
                     if run.command.is_none() && !run.was_signaled {
                         self.report(Report::Leftovers);
@@ -178,8 +173,6 @@ impl Run {
         Run {
             command: Some(command),
             schedule,
-            behind_shells: Vec::new(),
-            told: Vec::new(),
             was_signaled: false,
         }
     }
@@ -188,36 +181,7 @@ impl Run {
     fn forward(&mut self, received: Received, terminal_group: i32) {
         self.was_signaled |= received.is_stop();
         let Some(command) = self.command else { return };
-        if received.is_stop() {
-            // Before the signal, so that what a trap starts is left alone.
-            let mut shells = Vec::new();
-            for process in processes::descendants(&[]) {
-                let is_behind = shells.contains(&process.parent);
-                if is_behind {
-                    self.behind_shells.retain(|(pid, _)| *pid != process.pid);
-                    self.behind_shells.push((process.pid, received));
-                }
-                if (is_behind || process.pid == command) && process.is_shell() {
-                    shells.push(process.pid);
-                }
-            }
-            self.schedule.on_stop_signal(now());
-        }
         deliver(command, received, terminal_group);
-    }
-
-    fn bypass_shells(&mut self, terminal_group: i32) {
-        let waiting = std::mem::take(&mut self.behind_shells);
-        for process in processes::descendants(&[]) {
-            if let Some((pid, received)) = waiting.iter().find(|(pid, _)| *pid == process.pid)
-                && !self.told.contains(pid)
-                && deliver(*pid, *received, terminal_group)
-                // A shell starts background processes with SIGINT ignored.
-                && received.signal == Signal::TERM
-            {
-                self.told.push(*pid);
-            }
-        }
     }
 
     fn stop(&mut self, grace: Duration) {
@@ -225,12 +189,9 @@ impl Run {
         self.schedule.stop(now(), grace);
     }
 
-    fn terminate(&mut self) {
+    fn terminate(&self) {
         for pid in self.processes() {
-            if !self.told.contains(&pid) {
-                self.told.push(pid);
-                _ = kill_process(pid, Signal::TERM);
-            }
+            _ = kill_process(pid, Signal::TERM);
             // A process that Ctrl-Z has paused could not clean up.
             _ = kill_process(pid, Signal::CONT);
         }
@@ -250,14 +211,13 @@ impl Run {
     }
 }
 
-/// Sends a signal unless the terminal has done so. Returns whether it was sent.
-fn deliver(pid: Pid, received: Received, terminal_group: i32) -> bool {
+/// Sends a signal unless the terminal has done so.
+fn deliver(pid: Pid, received: Received, terminal_group: i32) {
     if received.is_typed && processes::group_of(Some(pid)) == terminal_group {
-        return false;
+        return;
     }
     _ = kill_process(pid, received.signal);
     if received.is_stop() {
         _ = kill_process(pid, Signal::CONT);
     }
-    true
 }

@@ -63,8 +63,7 @@ async fn the_lock_is_released_after_the_last_process() {
     let survivors = "for pid in $(cat pids); do test ! -e /proc/$pid || exit 9; done";
     for (signal, rest, code) in [
         (Signal::HUP, "wait", 1),
-        // The trap runs only when the command in the foreground has ended.
-        (Signal::TERM, "sh -c 'echo waiting; exec sleep 600'", 7),
+        (Signal::TERM, "sh -c 'echo waiting; exec sleep 600' & wait", 7),
         (Signal::USR1, "wait", 0),
     ] {
         let ready = if signal == Signal::TERM {
