@@ -70,22 +70,52 @@ impl Follower {
     async fn follow(&self) -> Result<Infallible> {
         let mut snapshot = self.snapshot();
         let mut watcher = self.client.watcher(&self.range, snapshot.revision()).audited();
+        // The revision that a stale cache has to reach before it is fresh again.
+        let mut goal = None;
         loop {
-            match watcher.next_notice().await? {
+            let notice = match goal {
+                None => watcher.next_notice().await?,
+                Some(_) => {
+                    watcher.request_progress().await;
+                    // etcd's gRPC proxy reports no progress.
+                    let notice = timeout(PATIENCE, watcher.next_notice()).await;
+                    notice.unwrap_or(Ok(Notice::Reassured))?
+                }
+            };
+            match notice {
                 // Also the first time, because the program may have been paused since it read the keys.
-                Notice::Confirmed { after, .. } => {
+                Notice::Confirmed { after, response } => {
                     self.compare(&snapshot, after).await?;
-                    self.reassure();
+                    let is_stale = self.state.borrow().staleness.is_some();
+                    goal = Some(response.header.unwrap_or_default().revision)
+                        .filter(|newest| is_stale && *newest > after);
+                    if goal.is_none() {
+                        self.reassure();
+                    }
                 }
                 // A response has only whole revisions.
                 Notice::Response(response) => {
                     for event in &response.events {
                         snapshot.apply(Event::decode(event)?);
                     }
-                    self.state.send_modify(|state| state.snapshot = snapshot.clone());
+                    let reached = match response.events.is_empty() {
+                        true => response.header.unwrap_or_default().revision,
+                        false => snapshot.revision(),
+                    };
+                    if goal.take_if(|goal| reached >= *goal).is_some() {
+                        self.publish(snapshot.clone());
+                    } else if !response.events.is_empty() {
+                        self.state.send_modify(|state| state.snapshot = snapshot.clone());
+                    }
                 }
-                Notice::Interrupted(error) | Notice::Doubted(error) => self.report(error.into()),
-                Notice::Reassured => self.reassure(),
+                Notice::Interrupted(error) | Notice::Doubted(error) => {
+                    goal = None;
+                    self.report(error.into());
+                }
+                Notice::Reassured => {
+                    goal = None;
+                    self.reassure();
+                }
                 _ => {}
             }
         }
