@@ -23,7 +23,7 @@ const ESCAPE: &str =
 const BACKTICKS: &str =
     "backticks are kept, but Node's dotenv takes them for quotes, and the shell for a command";
 const HEADING: &str = "expected NAME=value, but this looks like nested YAML";
-const NO_VALUE: &str = "a name without = is left out, because its value would come from the environment";
+const NO_VALUE: &str = "a name without = is left out, because its value would come from the environment; a value with several lines needs quotes";
 
 pub(crate) fn read(input: &mut dyn BufRead, sink: &mut dyn Sink) -> Result<()> {
     let mut lines = Lines::new(input, sink.state().options);

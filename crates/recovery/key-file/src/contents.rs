@@ -410,6 +410,10 @@ impl<'a> Builder<'a> {
                     doubts.add(Prevents::AnyDeletion, text);
                 }
                 (Concern::Entries, None) => doubts.add(Prevents::AnyDeletion, warning.to_string()),
+                // A truncated line looks the same, and standard input always has a named format.
+                (Concern::Entries, Some(Format::Env)) => {
+                    doubts.add(Prevents::AnyDeletion, warning.to_string())
+                }
                 (Concern::Entries | Concern::Value, _) => doubts.add(Prevents::Nothing, warning.to_string()),
             }
         }

@@ -87,6 +87,8 @@ impl Outline {
             && names.iter().any(|name| ["message", "error"].contains(name))
         {
             "the file looks like an error message of the JSON API. If these are your keys, put the code in quotes".to_owned()
+        } else if matches!(names[..], [r#"{"code""# | r#"{"error""#]) && format == Format::Properties {
+            "the file looks like an error message of the JSON API, rather than properties".to_owned()
         } else if self.has_header {
             "the file looks like a response without any keys. If these are your keys, rename \"header\""
                 .to_owned()
