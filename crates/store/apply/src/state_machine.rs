@@ -224,10 +224,6 @@ impl StateMachine {
     ) -> Result<Result<(), Rejection>, Error> {
         failpoint::point!("beforeApplyOneConfChange");
         self.advance(index, term, None)?;
-        // Only a forced recovery adds a member that exists.
-        if matches!(change, Change::Add(member) if self.cluster.member(member.id).is_some()) {
-            self.writer.note_fork();
-        }
         // Members that run etcd count learners only here, so this must not be left to the proposing member.
         let rows = match self.cluster.apply(change, Some(self.options.learners_max)) {
             Ok(rows) => rows,
@@ -238,6 +234,12 @@ impl StateMachine {
         self.applied.configuration = configuration;
         self.configuration_changed = true;
         Ok(Ok(()))
+    }
+
+    /// Records that the entry which was just applied belongs to a forced recovery, so the next revisions may be reused.
+    #[doc(hidden)]
+    pub fn note_fork(&mut self) {
+        self.writer.note_fork();
     }
 
     /// Like [`StateMachine::change_members`], for a site change. One that raises the revision must be alone in its batch.

@@ -222,7 +222,7 @@ impl NodeStateMachine {
             return self.change_site(index, term, change, configuration);
         }
         // Skipping a change that other members can decode would result in another configuration.
-        let change = decode_change(step, &change.context)?;
+        let (is_requested, change) = (change.id != 0, decode_change(step, &change.context)?);
         if change.kind() == ChangeKind::AddLearner {
             self.machine.set_learners_max(self.learner_limit(change.member()));
         }
@@ -230,7 +230,11 @@ impl NodeStateMachine {
         if change.kind() == ChangeKind::AddLearner {
             self.node.notifiers.learner_addition.notify_one();
         }
-        // A force adds its member again, in case the log lacks it.
+        // A force adds its member again, in case the log lacks it. So can a client that repeats its request.
+        let is_member = |id| self.machine.cluster().member(id).is_some();
+        if result.is_err() && !is_requested && matches!(&change, Change::Add(added) if is_member(added.id)) {
+            self.machine.note_fork();
+        }
         if result.is_err()
             && matches!(&change, Change::Add(added) if added.id == self.node.member && self.machine.cluster().member(added.id).is_some())
         {
