@@ -71,6 +71,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- define "quorate.compactsWhenFull" -}}
 {{- $settings := .Values.settings | default dict }}
 {{- $hasRetention := regexMatch "^[^-1-9]*[1-9]" (toString (get $settings "auto-compaction-retention")) }}
+{{- range .Values.extraEnv }}
+{{- if has .name (list "ETCD_AUTO_COMPACTION_RETENTION" "ETCD_COMPACT_WHEN_FULL") }}{{ $hasRetention = false }}{{ end }}
+{{- end }}
 {{- $mayRefuse := and (get $settings "strict-config") (regexMatch `^(0\.[0-5])?$` (include "quorate.imageRelease" .)) }}
 {{- if and $hasRetention (not $mayRefuse) (not (hasKey $settings "compact-when-full")) }}yes{{ end }}
 {{- end }}

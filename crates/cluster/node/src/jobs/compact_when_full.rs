@@ -2,7 +2,7 @@
 
 use super::job::{Job, NEVER};
 use crate::space::CompactionBug;
-use crate::space::history_limit::HistoryLimits;
+use crate::space::history_limit::{HistoryLimits, Target};
 use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::CompactionRequest;
 use model::{Request, Revision};
@@ -22,8 +22,9 @@ pub(crate) struct CompactWhenFull {
     node: Arc<NodeInner>,
     /// The last proposal, and its time.
     proposed: Option<(Revision, Duration)>,
-    /// The compacted revision at which the next one was too large to discard. Reading it again would show the same.
-    spared_at: Option<Revision>,
+    /// The compacted revision at which the next one was too large to discard, and its allowance. Reading it again would
+    /// show the same.
+    spared_at: Option<(Revision, u64)>,
     /// After an error, wake-ups wait until this time too.
     retry_at: Duration,
 }
@@ -54,7 +55,7 @@ impl CompactWhenFull {
     }
 
     #[seeded_bug(CompactionBug::OnlyLeaderCompacts, history < limits.hard => true)]
-    #[seeded_bug(CompactionBug::CompactsBesideEtcd, node.enforces_quota() => true)]
+    #[seeded_bug(CompactionBug::CompactsBesideEtcd, node.options.peers.has_etcd_members() => false)]
     fn compact(&mut self, now: Duration) -> mvcc::Result<()> {
         let (node, store) = (&self.node, &self.node.state.store);
         // In this order, no other compaction can come between the sizes and the view unnoticed.
@@ -66,18 +67,22 @@ impl CompactWhenFull {
         };
         let (limits, compacted) = (HistoryLimits::new(quota, live), view.compacted());
         let is_awaited = |(target, at)| compacted < target && now < at + PROPOSAL_TIMEOUT;
-        let can_wait = history < limits.hard && (!node.leads() || self.spared_at == Some(compacted));
+        let is_spared = |(at, allowance)| at == compacted && history < limits.hard.saturating_add(allowance);
+        let can_wait = (history < limits.hard && !node.leads()) || self.spared_at.is_some_and(is_spared);
         if history < limits.soft
             || can_wait
             || compacted > finished
             || self.proposed.is_some_and(is_awaited)
-            || !node.enforces_quota()
+            || node.options.peers.has_etcd_members()
         {
             return Ok(());
         }
-        let Some(target) = limits.target(&view, history)? else {
-            self.spared_at = Some(compacted);
-            return Ok(());
+        let target = match limits.target(&view, history)? {
+            Target::Compact(target) => target,
+            Target::Spare { allowance } => {
+                self.spared_at = Some((compacted, allowance));
+                return Ok(());
+            }
         };
         if store.view().compacted() > compacted {
             return Ok(());

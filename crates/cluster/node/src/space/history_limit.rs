@@ -15,6 +15,9 @@ use std::ops::ControlFlow;
 /// The history may exceed the quota by half, or by this much if that is more. Beyond it, the alarm protects the disk.
 const OVERSHOOT_BYTES_MIN: u64 = 512 << 20;
 
+/// What a tombstone counts besides its key, at most.
+const TOMBSTONE_BYTES: u64 = 80;
+
 impl Handle {
     /// Lets this member discard the oldest history when its store is nearly full, while it votes. Only live keys then raise
     /// its NOSPACE alarm.
@@ -86,33 +89,46 @@ impl HistoryLimits {
         }
     }
 
-    /// Returns the revision to compact, if any. The view has `history` bytes of history, and no compaction in progress.
-    /// Reads the changes up to that revision.
+    /// Returns what to do. The view has `history` bytes of history, and no compaction in progress. Reads the changes up to
+    /// the revision in question.
     #[seeded_bug(CompactionBug::DiscardsTooMuch, self.kept => 0)]
-    pub(crate) fn target(self, view: &View, history: u64) -> mvcc::Result<Option<Revision>> {
+    pub(crate) fn target(self, view: &View, history: u64) -> mvcc::Result<Target> {
         let excess = history.saturating_sub(self.kept);
         let first = Revision(view.compacted().0.max(0) + 1);
-        let (mut last, mut freed) = (first, 0);
+        let (mut last, mut freed, mut tombstones) = (first, 0, 0);
         // The revision before `last`, and what a compaction to it frees.
         let mut before = None;
-        view.visit_history_by_revision(&mut |revision, _, bytes| {
+        view.visit_history_by_revision(&mut |revision, key, bytes| {
+            if revision > last && freed > excess {
+                return ControlFlow::Break(());
+            }
             if revision > last {
                 before = (freed > 0).then_some((last, freed));
-                last = revision;
+                (last, tombstones) = (revision, 0);
             }
             freed += bytes;
-            match freed > excess {
-                true => ControlFlow::Break(()),
-                false => ControlFlow::Continue(()),
-            }
+            tombstones += key.len() as u64 + TOMBSTONE_BYTES;
+            ControlFlow::Continue(())
         })?;
-        // One revision can hold most of the history, such as the deletion of a prefix that someone wants to undo.
+        // One revision can hold most of the history, such as the deletion of a prefix that someone wants to undo. Its own
+        // tombstones must not push it out, as long as they leave the store clear of the alarm.
+        let allowance = tombstones.min(self.hard / 5 * 2);
         let left = history.saturating_sub(before.map_or(0, |(_, freed)| freed));
-        Ok(match left < self.hard {
+        let target = match left < self.hard.saturating_add(allowance) {
             true => before.map(|(revision, _)| revision),
             false => Some(last).filter(|last| *last <= view.revision()),
-        })
+        };
+        Ok(target.map_or(Target::Spare { allowance }, Target::Compact))
     }
+}
+
+/// What to do about a history that is too large.
+pub(crate) enum Target {
+    Compact(Revision),
+    /// The next revision is kept until the history exceeds the hard limit by this much.
+    Spare {
+        allowance: u64,
+    },
 }
 
 #[cfg(test)]
@@ -158,7 +174,7 @@ mod tests {
             let (live, history) = store.live_and_history_size().unwrap();
             let limits = HistoryLimits::new(QUOTA, live);
             let target = limits.target(&store.view(), history).unwrap();
-            let Some(target) = target.filter(|_| history >= limits.soft) else {
+            let (Target::Compact(target), true) = (target, history >= limits.soft) else {
                 return store.sizes().in_use;
             };
             writer.compact(target).unwrap();
@@ -177,6 +193,21 @@ mod tests {
             }
             assert!((800_000..811_000).contains(&settle(&store, &mut writer)));
         }
+    }
+
+    #[test]
+    fn tombstones_do_not_push_out_their_own_deletion() {
+        let (store, mut writer) = open();
+        while store.sizes().in_use < 700_000 {
+            let key = format!("{}", writer.revision());
+            put(&mut writer, key, 100);
+        }
+        let mut tx = writer.begin();
+        tx.delete_range(&KeyRange::all()).unwrap();
+        let deleted = tx.finish();
+        writer.commit().unwrap();
+        assert!(settle(&store, &mut writer) > 950_000);
+        assert!(store.view().compacted() < deleted);
     }
 
     #[test]

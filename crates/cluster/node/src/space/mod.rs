@@ -44,7 +44,7 @@ seeded_bugs::declare! {
         DiscardsTooMuch,
         /// A full store waits for a leader that has a larger quota.
         OnlyLeaderCompacts,
-        /// A member discards the history of an etcd cluster because of a quota that it has only inherited.
+        /// A member discards the history of an etcd cluster.
         CompactsBesideEtcd,
         /// A restart makes the history young again.
         AgesForgotten,
