@@ -16,7 +16,7 @@ use std::ops::ControlFlow;
 const OVERSHOOT_BYTES_MIN: u64 = 512 << 20;
 
 /// What a tombstone counts besides its key, at most.
-const TOMBSTONE_BYTES: u64 = 80;
+const TOMBSTONE_BYTES: u64 = 64;
 
 impl Handle {
     /// Lets this member discard the oldest history when its store is nearly full, while it votes. Only live keys then raise

@@ -40,7 +40,7 @@ fn a_clone_and_its_original_can_fork_their_cluster() {
 
 fn forget_force_requests() -> Result<u64, String> {
     let plot = Plot::Operator(Some("forget a request to force"));
-    let reports = (0..6)
+    let reports = (0..12)
         .map(|seed| run_seed(seed, Some(plot.config(seed)), false).map_err(|failure| failure.to_string()));
     reports
         .map(|report| Ok(report?.totals["forgotten requests"]))
