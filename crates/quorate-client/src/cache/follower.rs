@@ -71,21 +71,26 @@ impl Follower {
         let mut snapshot = self.snapshot();
         let mut watcher = self.client.watcher(&self.range, snapshot.revision()).audited();
         // The revision that a stale cache has to reach before it is fresh again.
-        let mut goal = None;
+        let (mut goal, mut is_proxied) = (None, false);
         loop {
             let notice = match goal {
                 None => watcher.next_notice().await?,
                 Some(_) => {
                     watcher.request_progress().await;
-                    // etcd's gRPC proxy reports no progress.
-                    let notice = timeout(PATIENCE, watcher.next_notice()).await;
-                    notice.unwrap_or(Ok(Notice::Reassured))?
+                    match timeout(PATIENCE, watcher.next_notice()).await {
+                        Ok(notice) => notice?,
+                        Err(_) if is_proxied => Notice::Reassured,
+                        // A member ignores the request while the watch catches up.
+                        Err(_) => continue,
+                    }
                 }
             };
             match notice {
                 // Also the first time, because the program may have been paused since it read the keys.
                 Notice::Confirmed { after, response } => {
                     self.compare(&snapshot, after).await?;
+                    // etcd's gRPC proxy names no cluster, and reports no progress.
+                    is_proxied = response.header.unwrap_or_default().cluster_id == 0;
                     let is_stale = self.state.borrow().staleness.is_some();
                     goal = Some(response.header.unwrap_or_default().revision)
                         .filter(|newest| is_stale && *newest > after);
