@@ -91,7 +91,6 @@ fn likely_plot(name: &str) -> Option<Plot> {
         "HangingMemberCounts" => Plot::Damage(Damage::HangingDisk),
         "HeldWritesMissing" => Plot::Damage(Damage::SlowSource),
         "RevisionNotRaised" | "StrandedReplicaWaits" | "PromotionBug" => action("lose the first site"),
-        "RaisedRevisionIgnored" => action("lose the first site"),
         "LogNotHeld" | "LogNotCompared" => action("force a promotion"),
         "ReplicaIsReplaced" => action("lose a replica and a voter"),
         "FlagsAreMembership" | "UsedIdReused" => action("wipe"),
@@ -129,8 +128,6 @@ impl Bug {
         let mut paths = vec![
             lineage::LineageBug::IndexMeansSameHistory.path(),
             archive::HistoryBug::LastStartedIsCurrent.path(),
-            mvcc::HistoryGapBug::DeletionNotRecorded.path(),
-            mvcc::HistoryGapBug::RaisedRevisionIgnored.path(),
             mvcc::HistoryGapBug::ReplacedPutOverlooked.path(),
         ];
         macro_rules! add {

@@ -198,7 +198,7 @@ mod tests {
     #[test]
     fn tombstones_do_not_push_out_their_own_deletion() {
         let (store, mut writer) = open();
-        while store.sizes().in_use < 700_000 {
+        while store.sizes().in_use < 750_000 {
             let key = format!("{}", writer.revision());
             put(&mut writer, key, 100);
         }
