@@ -25,10 +25,26 @@ async fn send(port: u16, method: &str, path: &str, body: &str) -> anyhow::Result
     stream.write_all(request.as_bytes()).await?;
     let mut response = Vec::new();
     stream.read_to_end(&mut response).await?;
-    let response = String::from_utf8_lossy(&response).into_owned();
-    let status = response.split(' ').nth(1).context("a status line")?.parse()?;
-    let (_, body) = response
-        .split_once("\r\n\r\n")
-        .context("an empty line after the head")?;
-    Ok((status, body.to_owned()))
+    let end = response.windows(4).position(|bytes| bytes == b"\r\n\r\n");
+    let (head, body) = response.split_at(end.context("an empty line after the head")? + 4);
+    let head = String::from_utf8_lossy(head).to_lowercase();
+    let status = head.split(' ').nth(1).context("a status line")?.parse()?;
+    let body = match head.contains("\r\ntransfer-encoding: chunked\r\n") {
+        true => join_chunks(body).context("whole chunks")?,
+        false => body.to_vec(),
+    };
+    Ok((status, String::from_utf8_lossy(&body).into_owned()))
+}
+
+/// etcd's chunks can end in the middle of a line.
+fn join_chunks(mut chunks: &[u8]) -> Option<Vec<u8>> {
+    let mut body = Vec::new();
+    loop {
+        let line = chunks.split_off(..=chunks.iter().position(|byte| *byte == b'\n')?)?;
+        let size = usize::from_str_radix(str::from_utf8(line).ok()?.trim(), 16).ok()?;
+        if size == 0 {
+            return Some(body);
+        }
+        body.extend_from_slice(&chunks.split_off(..size + 2)?[..size]);
+    }
 }
