@@ -75,3 +75,24 @@ seeded_bugs::declare! {
         FloorOutlivesStore,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs in skipping deleted keys, which change either the result of a read or the number of rows that it takes.
+    #[non_exhaustive]
+    pub enum DeletedKeysBug {
+        /// A scan skips a chunk that has one live key.
+        LiveChunkSkipped,
+        /// A request does not see the keys that it has created among deleted ones.
+        UncommittedKeySkipped,
+        /// The same for keys that it has written in an earlier batch.
+        SpilledKeySkipped,
+        /// A read at an old revision skips keys that were deleted later.
+        OldRevisionSkips,
+        /// A new key shares its chunk with all the deleted keys around it.
+        NewKeyNotSeparated,
+        /// Deleted keys stay in the chunk of a live one, however many they are.
+        RunsNotFound,
+        /// Each deleted key leaves a chunk behind.
+        EmptyChunksKept,
+    }
+}

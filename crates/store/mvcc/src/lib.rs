@@ -68,7 +68,8 @@
 //!
 //! Three structures in memory make reads faster without changing their results. `row_cache/` keeps the rows of
 //! `current`. `counts/index.rs` keeps the number of keys in each chunk of the key space, because every page of a list
-//! reports how many keys the whole range has. `counts/copies.rs` keeps copies of these numbers for old revisions.
+//! reports how many keys the whole range has. They also let a scan skip deleted keys (`read/deleted_runs.rs`).
+//! `counts/copies.rs` keeps copies of these numbers for old revisions.
 //! `history/index/` keeps the links of the chains.
 //!
 //! # Compaction
@@ -95,7 +96,7 @@ mod store;
 mod write;
 
 #[doc(hidden)]
-pub use bugs::HistoryGapBug;
+pub use bugs::{DeletedKeysBug, HistoryGapBug};
 pub use bugs::{ImportBug, MvccBug};
 pub use change::{KeyChange, RevisionChanges};
 pub use compaction::purge::PurgeProgress;

@@ -10,7 +10,7 @@ use storage::memory::MemoryBackend;
 
 const KEYS: u64 = 10_000;
 
-/// Returns a store with [`KEYS`] keys `k…`, which may be deleted again, and one key `z`.
+/// Returns a store with [`KEYS`] keys `k…`, most of which may be deleted again, and one key `z`.
 fn view(deleted: bool) -> Arc<View> {
     let (store, mut writer) = Store::open(Arc::new(MemoryBackend::new()), mvcc::Options::default()).unwrap();
     let mut tx = writer.begin();
@@ -22,7 +22,11 @@ fn view(deleted: bool) -> Arc<View> {
     writer.commit().unwrap();
     if deleted {
         let mut tx = writer.begin();
-        tx.delete_range(&KeyRange::new("k".into(), "l".into())).unwrap();
+        // Scans would skip longer runs.
+        for key in (0..KEYS).filter(|key| key % 25 != 0) {
+            tx.delete_range(&KeyRange::Single(format!("k{key:05}").into()))
+                .unwrap();
+        }
         tx.finish();
         writer.commit().unwrap();
     }
@@ -80,9 +84,9 @@ fn nested_comparisons_of_many_keys_are_rejected() {
 
     // Deleted keys are visited, too. Only the check of rows can see them.
     let view = view(true);
-    assert_eq!(check(&view, &attack, 1_000_000), Ok(()));
+    assert_eq!(check(&view, &attack, 2_000_000), Ok(()));
     assert!(needs_row_check(ranges(&attack)));
-    let result = check_rows(&view, &attack, 1_000_000);
+    let result = check_rows(&view, &attack, 2_000_000);
     assert!(matches!(
         result,
         Err(mvcc::Error::Rejected(Rejection::TooManyTxnKeys))

@@ -1,7 +1,8 @@
 //! In-memory index that counts the live keys of a range without reading them.
 //!
 //! Fence keys split the key space into chunks of a few hundred keys, and the index holds the number of keys in each
-//! chunk. A range is counted by adding up its chunks and reading the keys of the two chunks at its ends.
+//! chunk. A range is counted by adding up its chunks and reading the keys of the two chunks at its ends. Scans skip
+//! the chunks that have only deleted keys.
 
 use crate::{Error, Result};
 use bytes::Bytes;
@@ -40,6 +41,14 @@ pub(crate) struct Chunk {
     pub before: u64,
 }
 
+/// A [`Chunk`] without its place among the others, which takes longer to find.
+#[derive(Clone, Copy)]
+pub(crate) struct ChunkBounds<'a> {
+    pub fence: &'a Bytes,
+    pub end: Option<&'a Bytes>,
+    pub count: u64,
+}
+
 impl Default for KeyCountIndex {
     fn default() -> KeyCountIndex {
         KeyCountIndex::new([])
@@ -72,17 +81,29 @@ impl KeyCountIndex {
     /// Returns the chunk that contains `key`.
     pub fn chunk(&self, key: &[u8]) -> Chunk {
         let (at, inner) = self.find(key);
-        let block = &self.blocks[at];
-        let end = match block.fences.get(inner + 1) {
-            Some(fence) => Some(fence.clone()),
-            None => self.blocks.get(at + 1).map(|next| next.fences[0].clone()),
-        };
+        let ChunkBounds { fence, end, count } = self.bounds_at(at, inner);
         let blocks_before: u64 = self.blocks[..at].iter().map(|block| block.total).sum();
         Chunk {
-            fence: block.fences[inner].clone(),
-            end,
+            fence: fence.clone(),
+            end: end.cloned(),
+            count,
+            before: blocks_before + self.blocks[at].counts[..inner].iter().sum::<u64>(),
+        }
+    }
+
+    /// Returns the bounds of the chunk that contains `key`.
+    pub fn bounds(&self, key: &[u8]) -> ChunkBounds<'_> {
+        let (at, inner) = self.find(key);
+        self.bounds_at(at, inner)
+    }
+
+    fn bounds_at(&self, at: usize, inner: usize) -> ChunkBounds<'_> {
+        let block = &self.blocks[at];
+        let next_block = || self.blocks.get(at + 1).map(|next| &next.fences[0]);
+        ChunkBounds {
+            fence: &block.fences[inner],
+            end: block.fences.get(inner + 1).or_else(next_block),
             count: block.counts[inner],
-            before: blocks_before + block.counts[..inner].iter().sum::<u64>(),
         }
     }
 
@@ -107,22 +128,27 @@ impl KeyCountIndex {
 
     /// Returns at most `max` keys within a range that split it into parts with similar numbers of keys.
     pub fn split_points(&self, range: &KeyRange, max: usize) -> Vec<Bytes> {
-        let fences = || {
-            let start = self
-                .blocks
-                .partition_point(|block| block.fences[0] <= range.start())
-                - 1;
-            let blocks = self.blocks[start..].iter().flat_map(|block| block.fences.iter());
+        let chunks = || {
+            let blocks = self.blocks[self.find(range.start()).0..].iter();
             blocks
-                .skip_while(|fence| *fence < range.start())
-                .take_while(|fence| range.contains(fence))
+                .flat_map(|block| block.fences.iter().zip(&block.counts))
+                .skip_while(|(fence, _)| *fence < range.start())
+                .take_while(|(fence, _)| range.contains(fence))
         };
-        let step = fences().count().div_ceil(max.max(1)).max(1);
-        fences().step_by(step).cloned().collect()
+        let keys: u64 = chunks().map(|(_, count)| count).sum();
+        let step = keys.div_ceil(max.max(1) as u64);
+        let (mut points, mut passed) = (Vec::new(), 0);
+        for (fence, count) in chunks().filter(|(_, count)| **count > 0) {
+            if passed >= step * points.len() as u64 {
+                points.push(fence.clone());
+            }
+            passed += count;
+        }
+        points
     }
 
-    /// Counts a key that was created (`+1`) or deleted (`-1`). Returns the fence of its chunk.
-    pub fn add(&mut self, key: &[u8], delta: i64) -> Result<Bytes> {
+    /// Counts a key that was created (`+1`) or deleted (`-1`). Returns the fence of its chunk, and its new count.
+    pub fn add(&mut self, key: &[u8], delta: i64) -> Result<(Bytes, u64)> {
         let (at, inner) = self.find(key);
         let block = self.block_mut(at);
         let count = block.counts[inner].checked_add_signed(delta);
@@ -134,7 +160,7 @@ impl KeyCountIndex {
         };
         block.counts[inner] = count;
         block.total = total;
-        Ok(block.fences[inner].clone())
+        Ok((block.fences[inner].clone(), count))
     }
 
     /// Splits the chunk at `fence` into `pieces`, the first of which begins with `fence`.
@@ -319,8 +345,7 @@ mod tests {
         let mut counts = KeyCountIndex::default();
         let shared = counts.clone();
         for number in 0..5000 {
-            let fence = counts.add(&key(number), 3).unwrap();
-            let here = counts.chunk(&fence).count;
+            let (fence, here) = counts.add(&key(number), 3).unwrap();
             if here > 6 {
                 counts.split(&fence, &[(fence.clone(), here - 3), (key(number), 3)]);
             }

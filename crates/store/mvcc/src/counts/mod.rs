@@ -6,5 +6,7 @@ pub(crate) mod index_rows;
 mod live_size;
 pub(crate) mod page_cache;
 pub(crate) mod range_count;
+pub(crate) mod rebalance;
 pub(crate) mod size_split;
+pub(crate) mod splitter;
 pub(crate) mod usage;

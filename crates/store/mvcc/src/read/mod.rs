@@ -2,6 +2,7 @@
 
 pub(crate) mod browse;
 pub(crate) mod browse_history;
+mod deleted_runs;
 pub(crate) mod encoded_range;
 pub(crate) mod metered_view;
 mod range;

@@ -1,6 +1,7 @@
 //! Finds versions among the uncommitted changes, in `current`, or in the history.
 
 use super::ReadMemory;
+use super::deleted_runs::is_empty;
 use super::version::{Arena, Bounds, Order, VersionBytes, VersionRef, read_from_log};
 use crate::counts::copies::CountHistory;
 use crate::counts::index::KeyCountIndex;
@@ -11,11 +12,15 @@ use crate::history::index::HistoryIndex;
 use crate::history::old_versions::OldVersions;
 use crate::write::overlay::{Overlay, Versions};
 use crate::write::prefetched::PrefetchedRows;
-use crate::{Kv, Result};
+use crate::{DeletedKeysBug, Kv, Result};
 use bytes::Bytes;
 use model::{KeyRange, Rejection, Revision, RevisionKey};
+use seeded_bugs::seeded_bug;
 use std::ops::ControlFlow;
 use storage::{ColumnFamily, Snapshot};
+
+/// Deleted keys in a row after which a scan tries to skip the rest. A new cursor costs more than a few rows.
+pub(super) const DELETED_BEFORE_SKIP: u64 = 2;
 
 /// A state of the store: a snapshot, overlaid with the uncommitted changes.
 ///
@@ -26,6 +31,8 @@ pub(crate) struct Reader<'a> {
     pub overlay: Option<&'a Overlay>,
     pub prefetched: Option<&'a PrefetchedRows>,
     pub counts: &'a KeyCountIndex,
+    /// The same without the uncommitted changes.
+    pub snapshot_counts: &'a KeyCountIndex,
     pub count_history: &'a CountHistory,
     pub history_index: &'a HistoryIndex,
     /// Set only if the reader has no uncommitted changes.
@@ -107,6 +114,55 @@ impl<'a> Reader<'a> {
         order: Order,
         revision: Revision,
         mut visit: impl FnMut(&[u8], VersionRef<'_>) -> Result<ControlFlow<()>>,
+    ) -> Result<bool> {
+        self.visit_rows(bounds, order, revision, DELETED_BEFORE_SKIP, |key, found| {
+            found.map_or(Ok(ControlFlow::Continue(())), |found| visit(key, found))
+        })
+    }
+
+    /// Like [`Reader::visit`], but also passes the keys that are not live, without a version. At the newest revision, it
+    /// may skip the rest of a run of them after the first `deleted_min`.
+    #[seeded_bug(DeletedKeysBug::OldRevisionSkips, revision >= self.revision => true)]
+    pub fn visit_rows(
+        &self,
+        bounds: Bounds<'_>,
+        order: Order,
+        revision: Revision,
+        deleted_min: u64,
+        mut visit: impl FnMut(&[u8], Option<VersionRef<'_>>) -> Result<ControlFlow<()>>,
+    ) -> Result<bool> {
+        let may_skip = revision >= self.revision;
+        let mut unread = bounds;
+        loop {
+            let (mut deleted, mut rest) = (0u64, None);
+            let is_complete = self.visit_every_row(unread, order, revision, |key, found| {
+                if found.is_some() {
+                    deleted = 0;
+                    return visit(key, found);
+                }
+                deleted += 1;
+                let flow = visit(key, None)?;
+                // Asks the index less and less often, in case the run has no chunk of its own yet.
+                let is_due = deleted == deleted_min || deleted > deleted_min && deleted.is_power_of_two();
+                if is_due && may_skip && flow.is_continue() {
+                    rest = self.after_deleted(key, bounds, order);
+                }
+                Ok(rest.map_or(flow, |_| ControlFlow::Break(())))
+            })?;
+            match rest {
+                None => return Ok(is_complete),
+                Some(rest) if is_empty(rest) => return Ok(true),
+                Some(rest) => unread = rest,
+            }
+        }
+    }
+
+    fn visit_every_row(
+        &self,
+        bounds: Bounds<'_>,
+        order: Order,
+        revision: Revision,
+        mut visit: impl FnMut(&[u8], Option<VersionRef<'_>>) -> Result<ControlFlow<()>>,
     ) -> Result<bool> {
         let mut resolver = VersionResolver::new(self, bounds, order, revision);
         let mut cursor = self.snapshot.scan(ColumnFamily::Current, bounds)?;
@@ -220,7 +276,7 @@ impl<'a> VersionResolver<'a> {
         key: &[u8],
         uncommitted: Option<&Versions>,
         row: Option<&[u8]>,
-        visit: &mut impl FnMut(&[u8], VersionRef<'_>) -> Result<ControlFlow<()>>,
+        visit: &mut impl FnMut(&[u8], Option<VersionRef<'_>>) -> Result<ControlFlow<()>>,
     ) -> Result<ControlFlow<()>> {
         let found = if let Some(version) = uncommitted.and_then(|versions| versions.at(self.revision)) {
             version.live()?
@@ -236,9 +292,6 @@ impl<'a> VersionResolver<'a> {
         } else {
             None
         };
-        match found {
-            Some(found) => visit(key, found),
-            None => Ok(ControlFlow::Continue(())),
-        }
+        visit(key, found)
     }
 }

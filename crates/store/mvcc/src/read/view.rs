@@ -164,6 +164,7 @@ impl View {
             overlay: None,
             prefetched: None,
             counts: &self.counts,
+            snapshot_counts: &self.counts,
             count_history: &self.count_history,
             history_index: &self.history_index,
             page_counts: Some(&self.page_counts),

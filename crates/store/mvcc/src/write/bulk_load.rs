@@ -6,6 +6,7 @@
 use super::import_rules::{Imported, superseded};
 use crate::compaction::floor::Floor;
 use crate::counts::index_rows;
+use crate::counts::splitter::Splitter;
 use crate::format::kv::Fields;
 use crate::format::meta::{CompactionProgress, STORE_META_KEY, StoreMeta};
 use crate::format::{ALL_ROWS, EncodedChange, ReplacedRow, Row, current_row, version_key, version_kind};
@@ -117,7 +118,7 @@ impl<'a> BulkLoad<'a> {
 
     /// Completes the store as [`Writer::import_position`](crate::Writer::import_position) does, without a flush. Passes each
     /// live key and its lease to `visit`, in key order. Returns their number.
-    #[seeded_bug(BulkLoadBug::TombstonesCounted, !row.is_live() => false)]
+    #[seeded_bug(BulkLoadBug::TombstonesCounted, row.is_live() => true)]
     pub fn finish(
         mut self,
         revision: Revision,
@@ -127,22 +128,20 @@ impl<'a> BulkLoad<'a> {
         self.imported.set_position(&mut self.meta, revision, compacted)?;
         self.write_run()?;
         let chunk_keys = Options::default().keys_per_chunk_at(self.live_keys);
-        let (mut fence, mut count, mut total) = (Vec::new(), 0, 0);
+        let (mut splitter, mut total) = (Splitter::new(Bytes::new(), chunk_keys, chunk_keys), 0);
         let snapshot = self.backend.snapshot()?;
         let mut rows = snapshot.scan(ColumnFamily::Current, ALL_ROWS)?;
         while let Some((key, row)) = rows.next()? {
             let row = Row::parse(row)?;
-            if !row.is_live() {
-                continue;
-            }
-            if count == chunk_keys {
-                index_rows::put(&mut self.batch, &fence, mem::take(&mut count));
+            let is_live = row.is_live();
+            if let Some((fence, count)) = splitter.push(key, is_live) {
+                index_rows::put(&mut self.batch, &fence, count);
                 self.write_batch_if_full()?;
-                key.clone_into(&mut fence);
             }
-            count += 1;
-            total += 1;
-            visit(key, Fields::parse(row.kv)?.lease)?;
+            if is_live {
+                total += 1;
+                visit(key, Fields::parse(row.kv)?.lease)?;
+            }
         }
         if total != self.live_keys {
             let loaded = self.live_keys;
@@ -150,7 +149,8 @@ impl<'a> BulkLoad<'a> {
                 "{loaded} keys were loaded, but the store has {total}"
             )));
         }
-        if count > 0 {
+        if total > 0 {
+            let (fence, count) = splitter.finish();
             index_rows::put(&mut self.batch, &fence, count);
         }
         self.meta.allocated = self.meta.written;

@@ -88,6 +88,10 @@ impl Versions {
 }
 
 impl Version {
+    pub fn is_tombstone(&self) -> bool {
+        Row::parse(&self.row).is_ok_and(|row| !row.is_live())
+    }
+
     /// Returns the version, or `None` if it is a tombstone.
     pub fn live(&self) -> Result<Option<VersionRef<'static>>> {
         let row = Row::parse(&self.row)?;

@@ -8,7 +8,7 @@ use crate::change::{KeyChange, RevisionChanges};
 use crate::compaction::floor::Floor;
 use crate::counts::copies::CountHistory;
 use crate::counts::index::KeyCountIndex;
-use crate::counts::index_rows;
+use crate::counts::rebalance::ChangedChunks;
 use crate::format::meta::{STORE_META_KEY, StoreMeta};
 use crate::format::{EncodedChange, ReplacedRow, version_key, version_kind};
 use crate::history::index::{HistoryIndex, Link};
@@ -17,11 +17,10 @@ use crate::read::reader::Reader;
 use crate::read::version::{Arena, Order};
 use crate::row_cache::CacheWarmer;
 use crate::store::{Shared, WriterState};
-use crate::{Error, HistoryGapBug, MvccBug, Result, Sizes, Tx, UsageChanges, View};
+use crate::{DeletedKeysBug, Error, HistoryGapBug, MvccBug, Result, Sizes, Tx, UsageChanges, View};
 use bytes::Bytes;
 use model::{EventKind, KeyRange, Rejection, Revision, RevisionKey};
 use seeded_bugs::seeded_bug;
-use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -47,8 +46,7 @@ pub struct Writer {
     /// Including uncommitted changes, before chunks are split or merged.
     counts: KeyCountIndex,
     pub(super) count_history: CountHistory,
-    /// Fences of the chunks with uncommitted changes.
-    touched: BTreeSet<Bytes>,
+    changed_chunks: ChangedChunks,
     pub(super) overlay: Overlay,
     /// From `base`.
     prefetched: PrefetchedRows,
@@ -92,7 +90,7 @@ impl Writer {
             floor,
             counts,
             count_history: CountHistory::default(),
-            touched: BTreeSet::new(),
+            changed_chunks: ChangedChunks::default(),
             overlay: Overlay::default(),
             prefetched: PrefetchedRows::default(),
             warmer,
@@ -247,6 +245,7 @@ impl Writer {
 
     /// Moves the uncommitted rows to the backend, with an [undo record](undo). Returns the new base, which only this
     /// writer may see.
+    #[seeded_bug(DeletedKeysBug::SpilledKeySkipped, self.counts.clone() => base.counts.clone())]
     pub(super) fn spill(&mut self) -> Result<Arc<View>> {
         let (base, mut batch) = (self.base(), self.take_batch());
         let mut state = self.shared.state.lock();
@@ -268,7 +267,7 @@ impl Writer {
         self.prefetched.clear();
         let view = View {
             snapshot: state.backend.snapshot()?,
-            counts: base.counts.clone(),
+            counts: self.counts.clone(),
             count_history: base.count_history.clone(),
             history_index: base.history_index.clone(),
             page_counts: base.page_counts.clone(),
@@ -286,15 +285,10 @@ impl Writer {
         }
         let base = self.base();
         let mut batch = self.take_batch();
-        let touched = std::mem::take(&mut self.touched);
-        if !touched.is_empty() {
-            let chunk_keys = self.chunk_keys();
-            self.counts = index_rows::rebalance_and_persist(
-                &self.reader(&base, self.meta.revision),
-                touched,
-                chunk_keys,
-                &mut batch,
-            )?;
+        let chunks = std::mem::take(&mut self.changed_chunks);
+        if !chunks.is_empty() {
+            let reader = self.reader(&base, self.meta.revision);
+            self.counts = chunks.commit(&reader, self.chunk_keys(), &mut batch)?;
         }
         self.record_counts();
 
@@ -427,6 +421,7 @@ impl Writer {
             overlay: Some(&self.overlay),
             prefetched: Some(&self.prefetched),
             counts: &self.counts,
+            snapshot_counts: &base.counts,
             count_history: &self.count_history,
             history_index: &base.history_index,
             page_counts: None,
@@ -448,13 +443,11 @@ impl Writer {
         self.unwritten_bytes += change_bytes(&encoded.key, encoded.kv.len() + prev_kv.len());
         let replaced = superseded.and_then(ReplacedRow::version);
         self.links.push((at, Link::new(at, replaced)));
-        let was_live = replaced.is_some();
         let is_live = kind == EventKind::Put;
-        if was_live != is_live {
-            let fence = self
-                .counts
-                .add(&encoded.key, i64::from(is_live) - i64::from(was_live))?;
-            self.touched.insert(fence);
+        match (replaced, is_live) {
+            (None, true) => self.changed_chunks.create(&mut self.counts, &encoded.key)?,
+            (Some(_), false) => self.changed_chunks.delete(&mut self.counts, &encoded.key, at)?,
+            (None, false) | (Some(_), true) => {}
         }
         let size = Sizes::of_version(encoded.kv.len() as u64);
         self.meta.written += size;

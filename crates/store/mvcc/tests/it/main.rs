@@ -5,6 +5,7 @@ mod browse;
 mod bulk_load;
 mod charges;
 mod compaction;
+mod deleted_keys;
 mod engines;
 mod faults;
 mod gaps;

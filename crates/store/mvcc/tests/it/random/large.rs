@@ -34,7 +34,7 @@ seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, SpillBug, || {
 });
 
 /// Returns the number of large revisions that were committed.
-fn play<E: Engine>(seed: u64) -> usize {
+pub(super) fn play<E: Engine>(seed: u64) -> usize {
     println!("seed {seed}");
     let (mut run, mut large) = (Run::<E>::new(seed), 0);
     // Stands for the rows of other crates.

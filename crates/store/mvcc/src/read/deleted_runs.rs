@@ -1,0 +1,57 @@
+//! Lets a scan of the newest revision skip deleted keys, so that it costs what its live keys cost.
+//!
+//! Every use of a lock leaves a tombstone under the same prefix until the next compaction. The key count index gives
+//! long runs of them chunks of their own (`counts/splitter.rs`), and a chunk without keys need not be read.
+
+use super::reader::Reader;
+use super::version::{Bounds, Order};
+use crate::DeletedKeysBug;
+use seeded_bugs::seeded_bug;
+use std::ops::Bound::{Excluded, Included, Unbounded};
+
+impl<'a> Reader<'a> {
+    /// Returns the part of `bounds` with which a scan can continue after the deleted `key`; `None` unless that key is in
+    /// an empty chunk. The result may be [empty](is_empty).
+    #[seeded_bug(DeletedKeysBug::LiveChunkSkipped, chunk.count > 0 => chunk.count > 1)]
+    #[seeded_bug(DeletedKeysBug::UncommittedKeySkipped, self.overlay => self.overlay.filter(|_| false))]
+    pub(super) fn after_deleted<'b>(&self, key: &[u8], bounds: Bounds<'b>, order: Order) -> Option<Bounds<'b>>
+    where
+        'a: 'b,
+    {
+        // Not the writer's counts: a request that takes a lock creates a key in the very chunk that it then reads.
+        let chunk = self.snapshot_counts.bounds(key);
+        if chunk.count > 0 {
+            return None;
+        }
+        let (fence, end) = (&chunk.fence[..], chunk.end.map(|end| &end[..]));
+        let skipped = match order {
+            Order::Ascending => (Excluded(key), end.map_or(Unbounded, Excluded)),
+            Order::Descending => (Included(fence), Excluded(key)),
+        };
+        let uncommitted = self
+            .overlay
+            .into_iter()
+            .flat_map(|overlay| overlay.range(skipped));
+        let mut created = uncommitted
+            .filter(|(_, versions)| !versions.newest().is_tombstone())
+            .map(|(key, _)| &key[..]);
+        Some(match order {
+            Order::Ascending => match created.next().or(end) {
+                Some(next) => (Included(next), bounds.1),
+                None => NO_KEYS,
+            },
+            Order::Descending => (bounds.0, created.next_back().map_or(Excluded(fence), Included)),
+        })
+    }
+}
+
+const NO_KEYS: Bounds<'static> = (Included(&[]), Excluded(&[]));
+
+/// Returns true for bounds that are inverted, or equal and not both inclusive.
+pub(super) fn is_empty(bounds: Bounds<'_>) -> bool {
+    match bounds {
+        (Included(low), Included(high)) => low > high,
+        (Included(low) | Excluded(low), Included(high) | Excluded(high)) => low >= high,
+        (Unbounded, _) | (_, Unbounded) => false,
+    }
+}
