@@ -6,6 +6,7 @@ mod responses;
 #[cfg(test)]
 mod tests;
 
+use crate::bandwidth_ping::BandwidthPing;
 use crate::budget::{self, Budget};
 use crate::error::{Error, Reason};
 use crate::event::Event;
@@ -43,6 +44,7 @@ pub struct Connection {
     released: u32,
     budget: Budget,
     pings: PingPolicy,
+    bandwidth_ping: BandwidthPing,
     shutdown: Shutdown,
     output: Output,
     /// Bytes that the client accepts on all streams together.
@@ -122,6 +124,7 @@ impl Connection {
             released: 0,
             budget,
             pings,
+            bandwidth_ping: BandwidthPing::default(),
             shutdown: Shutdown::No,
             output,
             window: DEFAULT_WINDOW.into(),
@@ -259,6 +262,25 @@ impl Connection {
     /// Sends a ping. The client answers, so that any later input shows that it is alive.
     pub fn ping(&mut self) {
         self.output.frame(frame::PING, 0, 0, b"is alive");
+    }
+
+    /// Lets the answers to grpc-go's bandwidth pings wait for more output. The caller limits the time, with
+    /// [`answer_delayed_ping`](Self::answer_delayed_ping).
+    #[doc(hidden)]
+    pub fn delay_bandwidth_pings(&mut self) {
+        self.bandwidth_ping.may_wait = true;
+    }
+
+    /// Returns whether such an answer waits.
+    #[doc(hidden)]
+    pub fn has_delayed_ping(&self) -> bool {
+        self.bandwidth_ping.is_waiting()
+    }
+
+    /// Sends that answer.
+    #[doc(hidden)]
+    pub fn answer_delayed_ping(&mut self) {
+        self.bandwidth_ping.answer(&mut self.output);
     }
 
     /// Returns whether no request is open and no further one will be served.

@@ -36,6 +36,7 @@
 //! Start with [`Connection`]. Its limits are in [`Options`]. `budget` has the one against floods of cheap frames, and
 //! `ping_policy` the one for keep-alive pings.
 
+mod bandwidth_ping;
 mod budget;
 mod connection;
 mod error;

@@ -139,7 +139,9 @@ impl Connection {
             return Err(Error::frame_size("invalid length of PING"));
         }
         if !header.has(flag::ACK) {
-            self.output.frame(frame::PING, flag::ACK, 0, payload);
+            if !self.bandwidth_ping.delays(payload, &mut self.output) {
+                self.output.frame(frame::PING, flag::ACK, 0, payload);
+            }
             self.pings.received()?;
         } else if payload == SHUTDOWN_PING && self.shutdown == Shutdown::Announced {
             self.shutdown = Shutdown::After(StreamId(self.last_stream));

@@ -277,6 +277,7 @@ impl Connection {
             self.send_frame(id);
             self.list_again(id);
         }
+        self.bandwidth_ping.answer_if_due(&mut self.output);
     }
 
     fn list_again(&mut self, id: StreamId) {
@@ -299,6 +300,7 @@ impl Connection {
     /// Removes the first `len` bytes of the output, which have been sent.
     pub fn consume_output(&mut self, len: usize) {
         self.output.consume(len);
+        self.bandwidth_ping.note_sent(len);
     }
 
     /// Returns the number of bytes that wait for the socket. Stop answering requests while it is large: the client does

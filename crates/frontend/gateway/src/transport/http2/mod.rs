@@ -5,6 +5,7 @@
 //! a future nor a body of their own: [`direct_calls`] answers them where their request was read.
 
 mod calls;
+mod delayed_ping;
 pub(crate) mod direct_calls;
 mod incoming;
 mod keepalive;

@@ -1,6 +1,7 @@
 //! The task of a connection.
 
 use super::calls::{Call, Calls};
+use super::delayed_ping::DelayedPing;
 use super::direct_calls::{DirectCalls, Dispatch, Responses};
 use super::incoming::Incoming;
 use super::keepalive::{Due, Keepalive};
@@ -92,13 +93,16 @@ struct Task<S, H> {
     /// Whether the socket accepts no data at the moment.
     is_blocked: bool,
     keepalive: Keepalive,
+    delayed_ping: DelayedPing,
     pressure: Pressure,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
     fn new(client: Arc<Client>, handler: Arc<H>, socket: S, input: Vec<u8>) -> Task<S, H> {
         let options = &client.transport.options;
-        let shared = SharedConnection::new(http2::Connection::new(&limits(&client)));
+        let mut http2 = http2::Connection::new(&limits(&client));
+        http2.delay_bandwidth_pings();
+        let shared = SharedConnection::new(http2);
         Task {
             socket,
             calls: Calls::new(Arc::clone(&shared.task)),
@@ -108,6 +112,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
             input,
             is_blocked: false,
             pressure: Pressure::default(),
+            delayed_ping: DelayedPing::default(),
             keepalive: Keepalive::new(
                 options.keepalive_interval,
                 options.keepalive_timeout,
@@ -144,7 +149,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
             let has_read = self.receive(now, cx)?;
             self.poll_calls();
             let was_blocked = self.is_blocked;
-            self.send(cx)?;
+            self.send(now, cx)?;
             // While the socket is blocked, input can wait.
             let is_released = was_blocked && !self.is_blocked;
             if has_read || is_released || self.has_work() {
@@ -265,8 +270,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
     }
 
     /// Sends the output as far as the client reads.
-    fn send(&mut self, cx: &mut Context<'_>) -> Result<(), Ended> {
+    fn send(&mut self, now: Instant, cx: &mut Context<'_>) -> Result<(), Ended> {
         let mut state = self.shared.lock();
+        self.delayed_ping.poll(&mut state.http2, now, cx);
         let (mut is_blocked, mut has_sent) = (false, false);
         loop {
             let mut slices = [IoSlice::new(&[]); SLICES_MAX];
