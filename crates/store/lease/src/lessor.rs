@@ -367,6 +367,7 @@ impl Lessor {
     /// another event can cause that.
     pub fn next_wakeup(&mut self, now: Duration) -> Option<Duration> {
         self.schedule_expiry(nanos(now));
+        self.postpone_renewed();
         let next = self
             .expiries
             .next()
@@ -404,6 +405,22 @@ impl Lessor {
     /// Returns the number of timers including stale ones, as a measure of memory.
     pub fn timers(&self) -> usize {
         self.expiries.len() + self.checkpoints.len()
+    }
+
+    /// Moves the next timers to the deadlines of their leases, which renewals have extended. Otherwise each of them would
+    /// wake the caller for nothing.
+    fn postpone_renewed(&mut self) {
+        let leases = &mut self.leases;
+        while let Some((at, id)) = self.expiries.pop_outdated(|at, id| {
+            leases
+                .get(&id)
+                .is_none_or(|state| state.expiry_timer != at || state.deadline > at)
+        }) {
+            if let Some(state) = leases.get_mut(&id).filter(|state| state.expiry_timer == at) {
+                state.expiry_timer = state.deadline;
+                self.expiries.set(state.deadline, id);
+            }
+        }
     }
 
     /// Sets the deadlines of leases that were granted since the last call.

@@ -66,6 +66,15 @@ impl TimerQueue {
         self.soon.pop().map(|Reverse(timer)| timer)
     }
 
+    /// Removes and returns the earliest entry if it is due soon, and no longer wanted.
+    pub fn pop_outdated(&mut self, is_outdated: impl FnOnce(Nanos, LeaseId) -> bool) -> Option<Timer> {
+        self.soon
+            .peek()
+            .filter(|Reverse((at, id))| is_outdated(*at, *id))?;
+        self.len -= 1;
+        self.soon.pop().map(|Reverse(timer)| timer)
+    }
+
     /// Returns a time before which nothing is due. It is early by at most an eighth of a second, or more if the first
     /// entry is stale.
     pub fn next(&self) -> Option<Nanos> {

@@ -3,6 +3,7 @@
 
 use super::Handle;
 use super::keys::unexpected;
+use crate::leases::renewal_batches::{Pace, RenewalBatches};
 use crate::{BoxFuture, Caller, OverlapBug, Result};
 use apply::LeaseKeys;
 use lease::{Renewal, raise_ttl, ttl_min};
@@ -15,6 +16,8 @@ use std::time::Duration;
 /// Interval between two attempts to reach a leader, or to see an expired lease revoked. An attempt has ended before it
 /// begins, so it does not depend on the round trip.
 const RETRY: Duration = Duration::from_millis(20);
+/// Time for which a renewal waits for the leader's answer to earlier ones, in order to share the next request.
+const URGENT_WAIT_MAX: Duration = Duration::from_millis(2);
 
 impl Handle {
     /// Grants a lease. Chooses an id if none is given, and raises the TTL to the minimum.
@@ -70,27 +73,49 @@ impl Handle {
     /// Renews leases in order, through the leader. Returns the TTLs of the first ones, at least of one; call again for
     /// the others. Fails only if the first lease cannot be renewed.
     pub async fn keep_alives(&self, ids: &[LeaseId], caller: &Caller) -> Result<Vec<i64>> {
-        self.renew(self.renewable(ids, caller)?).await
+        let (ids, renewals) = (self.renewable(ids, caller)?, &self.node.renewals);
+        let (_counted, is_alone) = renewals.begin();
+        let batches = (!is_alone).then_some((&renewals.urgent, Pace::AfterAnswer(URGENT_WAIT_MAX)));
+        self.renew_in_batch(ids, batches).await
     }
 
     /// Like [`Handle::keep_alives`], but may wait for a fraction of a heartbeat interval, to share a request to the leader.
     #[doc(hidden)]
     pub async fn keep_alives_in_batch(&self, ids: &[LeaseId], caller: &Caller) -> Result<Vec<i64>> {
-        let (ids, node) = (self.renewable(ids, caller)?, &self.node);
-        if let Some(leader) = node.leader().filter(|leader| *leader != node.member) {
-            let peers = node.options.peers.clone();
-            let send =
-                async move |batch: Vec<LeaseId>| peers.keep_alives(leader, &batch).await.unwrap_or_default();
-            let batched = node.renewals.renew(ids, node.options.heartbeat / 4, send);
-            // Another client's lease can hold a batch up, if it has expired or is unknown. Each client then asks alone.
-            if let Ok(ttls) = tokio::time::timeout(node.options.election_timeout / 4, batched).await
-                && !ttls.is_empty()
-            {
-                return Ok(ttls);
-            }
-        }
+        let batches = (
+            &self.node.renewals.periodic,
+            Pace::Every(self.node.options.heartbeat / 2),
+        );
+        self.renew_in_batch(self.renewable(ids, caller)?, Some(batches))
+            .await
+    }
+
+    async fn renew_in_batch(
+        &self,
+        ids: &[LeaseId],
+        batches: Option<(&RenewalBatches, Pace)>,
+    ) -> Result<Vec<i64>> {
+        let node = &self.node;
+        let leader = node.leader().filter(|leader| *leader != node.member);
         // Boxed, because the state of all renewals would grow.
-        Box::pin(self.renew(ids)).await
+        let alone = || Box::pin(self.renew(ids));
+        let Some((leader, (batches, pace))) = leader.zip(batches) else {
+            return alone().await;
+        };
+        let peers = node.options.peers.clone();
+        let send =
+            async move |batch: Vec<LeaseId>| peers.keep_alives(leader, &batch).await.unwrap_or_default();
+        let mut batched = std::pin::pin!(batches.renew(ids, pace, send));
+        // Another client's lease can hold a batch up, if it has expired or is unknown. Each client then also asks alone.
+        match tokio::time::timeout(node.options.election_timeout / 4, &mut batched).await {
+            Ok(ttls) if !ttls.is_empty() => Ok(ttls),
+            Ok(_) => alone().await,
+            Err(_) => tokio::select! {
+                biased;
+                Some(ttls) = async { Some(batched.await).filter(|ttls| !ttls.is_empty()) } => Ok(ttls),
+                result = alone() => result,
+            },
+        }
     }
 
     /// Returns the leases before the first one that the caller may not renew. Fails if that is the very first.

@@ -4,9 +4,10 @@ use model::LeaseId;
 use parking_lot::Mutex;
 use seeded_bugs::seeded_bug;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 const LEASES_MAX: usize = 1000;
 
@@ -21,6 +22,39 @@ seeded_bugs::declare! {
     }
 }
 
+/// The renewals that a follower forwards.
+#[derive(Default)]
+pub(crate) struct Renewals {
+    /// For clients that renew on a timer, well before their deadline.
+    pub periodic: RenewalBatches,
+    /// For clients that wait for the answer, if there are several.
+    pub urgent: RenewalBatches,
+    forwarding: AtomicUsize,
+}
+
+impl Renewals {
+    /// Counts a request until the guard is dropped. Also returns whether it is the only one.
+    pub fn begin(&self) -> (impl Drop + Send, bool) {
+        struct Guard<'a>(&'a AtomicUsize);
+        impl Drop for Guard<'_> {
+            fn drop(&mut self) {
+                self.0.fetch_sub(1, Relaxed);
+            }
+        }
+        let others = self.forwarding.fetch_add(1, Relaxed);
+        (Guard(&self.forwarding), others == 0)
+    }
+}
+
+/// When a batch is sent.
+#[derive(Clone, Copy)]
+pub(crate) enum Pace {
+    /// This long after the last one.
+    Every(Duration),
+    /// Once the last one is answered, but no later than this long after it was sent.
+    AfterAnswer(Duration),
+}
+
 #[derive(Default)]
 pub(crate) struct RenewalBatches(Arc<Mutex<State>>);
 
@@ -30,46 +64,56 @@ struct State {
     leases: Vec<LeaseId>,
     /// Receives the TTLs of that batch; `None` if there is no such batch.
     results: Option<watch::Receiver<Vec<i64>>>,
-    last_sent: Option<Instant>,
+    /// When the last batch was sent, and a channel that is closed when it has ended.
+    last_sent: Option<(Instant, oneshot::Receiver<()>)>,
 }
 
 impl State {
+    /// Returns the leases, and a sender to drop when the leader has answered.
     #[seeded_bug(RenewalBug::JoinsSentBatch, self.results = None => ())]
-    fn take_batch(&mut self) -> Vec<LeaseId> {
+    fn take_batch(&mut self) -> (Vec<LeaseId>, oneshot::Sender<()>) {
         self.results = None;
-        self.last_sent = Some(Instant::now());
-        std::mem::take(&mut self.leases)
+        let (in_flight, ended) = oneshot::channel();
+        self.last_sent = Some((Instant::now(), ended));
+        (std::mem::take(&mut self.leases), in_flight)
     }
 }
 
 impl RenewalBatches {
-    /// Adds leases to the next batch. Batches are at least `interval` apart, so on a quiet member nothing waits. `send`
-    /// returns the TTLs of the first leases that it gets, and so does this function. That can be none of them.
+    /// Adds leases to the next batch. On a quiet member, that is sent at once. `send` returns the TTLs of the first leases
+    /// that it gets, and so does this function. That can be none of them.
     #[seeded_bug(RenewalBug::WrongPosition, first => 0)]
     pub(crate) async fn renew<F>(
         &self,
         leases: &[LeaseId],
-        interval: Duration,
+        pace: Pace,
         send: impl FnOnce(Vec<LeaseId>) -> F + Send + 'static,
     ) -> Vec<i64>
     where
         F: Future<Output = Vec<i64>> + Send,
     {
         let (first, mut results) = {
-            let mut state = self.0.lock();
-            let (waiting, due) = (state.leases.len(), state.last_sent.map(|sent| sent + interval));
+            let state = &mut *self.0.lock();
+            let waiting = state.leases.len();
             if waiting + leases.len() > LEASES_MAX {
                 return Vec::new();
             }
             state.leases.extend_from_slice(leases);
             let results = state.results.get_or_insert_with(|| {
+                let last_sent = state.last_sent.take();
                 let (state, (sender, results)) = (Arc::clone(&self.0), watch::channel(Vec::new()));
                 // A task, because the client that has begun the batch may leave.
                 tokio::spawn(async move {
-                    if let Some(due) = due.filter(|due| *due > Instant::now()) {
-                        tokio::time::sleep_until(due).await;
+                    match (last_sent, pace) {
+                        (Some((sent, _)), Pace::Every(interval)) if sent.elapsed() < interval => {
+                            sleep_until(sent + interval).await;
+                        }
+                        (Some((sent, ended)), Pace::AfterAnswer(wait)) if sent.elapsed() < wait => {
+                            let _ = timeout_at(sent + wait, ended).await;
+                        }
+                        _ => {}
                     }
-                    let batch = state.lock().take_batch();
+                    let (batch, _in_flight) = state.lock().take_batch();
                     tokio::select! {
                         biased;
                         () = sender.closed() => {}
@@ -103,7 +147,7 @@ mod tests {
     /// Returns the number of requests to a leader that is slow and sometimes stops early. Returns `None` if a client was
     /// told of a renewal that did not happen during its own call.
     #[tokio::main(flavor = "current_thread", start_paused = true)]
-    async fn run(seed: u64) -> Option<usize> {
+    async fn run(seed: u64, pace: Pace) -> Option<usize> {
         let (batches, mut rng) = (Arc::new(RenewalBatches::default()), StdRng::seed_from_u64(seed));
         // In place of a TTL, the leader returns a position in this list.
         let renewals: Arc<Mutex<Vec<LeaseId>>> = Arc::default();
@@ -124,12 +168,9 @@ mod tests {
             let (batches, log) = (batches.clone(), renewals.clone());
             clients.spawn(async move {
                 let earlier = log.lock().len() as i64;
-                let ttls = timeout(
-                    patience,
-                    batches.renew(&leases, Duration::from_millis(25), leader),
-                )
-                .await
-                .unwrap_or_default();
+                let ttls = timeout(patience, batches.renew(&leases, pace, leader))
+                    .await
+                    .unwrap_or_default();
                 let is_true =
                     |(lease, at): (&LeaseId, &i64)| *at >= earlier && log.lock()[*at as usize] == *lease;
                 leases
@@ -144,12 +185,32 @@ mod tests {
         Some(*requests.lock())
     }
 
+    const INTERVAL: Duration = Duration::from_millis(25);
+
     #[test]
     fn clients_share_requests_and_get_their_own_results() {
         for seed in 0..20 {
-            assert!(run(seed).is_some_and(|requests| requests < 50), "seed {seed}");
+            for (pace, requests_max) in [(Pace::Every(INTERVAL), 50), (Pace::AfterAnswer(INTERVAL), 100)] {
+                assert!(
+                    run(seed, pace).is_some_and(|requests| requests < requests_max),
+                    "seed {seed}"
+                );
+            }
         }
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, RenewalBug, || run(0).is_none());
+    #[tokio::test(start_paused = true)]
+    async fn a_batch_does_not_wait_once_the_last_one_is_answered() {
+        let (batches, start) = (RenewalBatches::default(), Instant::now());
+        for _ in 0..3 {
+            let ttls = batches.renew(&[LeaseId(1)], Pace::AfterAnswer(INTERVAL), async |_| vec![10]);
+            assert_eq!((ttls.await, start.elapsed()), (vec![10], Duration::ZERO));
+        }
+    }
+
+    seeded_bugs::test_detection!(seeded_bugs_are_found, RenewalBug, || {
+        [Pace::Every, Pace::AfterAnswer]
+            .iter()
+            .all(|pace| run(0, pace(INTERVAL)).is_none())
+    });
 }

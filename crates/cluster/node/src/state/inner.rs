@@ -3,7 +3,7 @@
 use super::password_checks::PasswordChecks;
 use super::shared::Shared;
 use crate::leases::leader_lease::LeaderLease;
-use crate::leases::renewal_batches::RenewalBatches;
+use crate::leases::renewal_batches::Renewals;
 use crate::{Error, Result};
 use model::{MemberId, Rejection};
 use parking_lot::Mutex;
@@ -23,7 +23,7 @@ pub(crate) struct NodeInner {
     pub shared: Arc<Shared>,
     pub engine: raft_engine::Handle,
     pub password_checks: Arc<PasswordChecks>,
-    pub renewals: RenewalBatches,
+    pub renewals: Renewals,
     /// Held during a membership change proposed by this member.
     pub member_changes: tokio::sync::Mutex<()>,
     leader_lease: Mutex<LeaderLease>,
@@ -46,7 +46,7 @@ impl NodeInner {
         NodeInner {
             keeps_etcd_version: shared.options.keep_cluster_version,
             password_checks: PasswordChecks::new(shared.options.tokens.clone()),
-            renewals: RenewalBatches::default(),
+            renewals: Renewals::default(),
             shared,
             engine,
             member_changes: tokio::sync::Mutex::default(),

@@ -30,7 +30,7 @@ use tonic::{Request, Status, Streaming};
 const WAITING_FREE: usize = 256;
 /// Maximum number of requests that may wait. Their memory is charged to the client.
 const WAITING_MAX: usize = 1 << 16;
-/// A client that pauses this long renews on a timer, so a few milliseconds of delay do not slow it down.
+/// A client that pauses this long renews on a timer, so a short delay does not slow it down.
 const PAUSE_MIN: Duration = Duration::from_millis(400);
 
 /// Responses of a keep-alive stream.
@@ -49,7 +49,8 @@ pub(super) struct KeepAlives {
     waiting: RenewalQueue<Result<Renewed, Status>>,
     /// Charge for more than [`WAITING_FREE`] of them.
     charge: Option<Charge>,
-    renewed_at: Option<Instant>,
+    /// Time of the last renewal, and the shortest TTL in it.
+    renewed: Option<(Instant, Duration)>,
     responses: VecDeque<pb::LeaseKeepAliveResponse>,
 }
 
@@ -68,7 +69,7 @@ impl KeepAlives {
             requests: request.into_inner(),
             end: None,
             charge: None,
-            renewed_at: None,
+            renewed: None,
             responses: VecDeque::new(),
         }
     }
@@ -141,7 +142,11 @@ impl KeepAlives {
     fn renew(&self, batch: &[Numbered]) -> BoxFuture<Result<Renewed, Status>> {
         let ids: Vec<LeaseId> = batch.iter().map(|(_, id)| *id).collect();
         let (shared, credentials) = (Arc::clone(&self.shared), self.credentials.clone());
-        let can_wait = self.renewed_at.is_some_and(|time| time.elapsed() >= PAUSE_MIN);
+        // A client that is late must not lose its lease in the queue.
+        let margin = shared.node.election_timeout() / 2;
+        let can_wait = self
+            .renewed
+            .is_some_and(|(time, ttl)| (PAUSE_MIN..ttl.saturating_sub(margin)).contains(&time.elapsed()));
         let client = Arc::clone(&self.client);
         Box::pin(async move {
             let caller = shared.identify(&credentials).await?;
@@ -177,10 +182,11 @@ impl Stream for KeepAlives {
                 return Poll::Ready(Some(Ok(response)));
             }
             if let Poll::Ready((batch, renewed)) = this.waiting.poll_result(cx) {
-                this.renewed_at = Some(Instant::now());
                 match renewed {
                     Ok((responses, client)) => {
                         this.client = client;
+                        let ttls = responses.iter().map(|response| response.ttl.max(0) as u64);
+                        this.renewed = ttls.min().map(|ttl| (Instant::now(), Duration::from_secs(ttl)));
                         let answers = batch.into_iter().zip(responses);
                         let new = answers.filter(|(request, _)| this.waiting.remove(*request));
                         this.responses = new.map(|(_, response)| response).collect();

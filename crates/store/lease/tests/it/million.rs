@@ -98,3 +98,23 @@ fn timers_of_revoked_leases_are_removed() {
     }
     assert!(lessor.timers() < 2000);
 }
+
+/// Fault: the leader wakes up at the old deadline of every lease, only to find that it was renewed.
+#[test]
+fn renewed_leases_cause_few_wakeups() {
+    let mut lessor = Lessor::new(Options::default());
+    lessor.promote(Duration::ZERO, Duration::ZERO);
+    let (mut wakeup, mut wakeups) = (Duration::ZERO, 0);
+    for millisecond in 0..60_000 {
+        let (now, id) = (Duration::from_millis(millisecond), LeaseId(1 + millisecond as i64 % 3000));
+        if millisecond < 3000 {
+            lessor.grant(id, 10).unwrap();
+        }
+        lessor.renew(id, now);
+        if wakeup <= now {
+            assert_eq!(lessor.expired(now, 100), []);
+            (wakeup, wakeups) = (lessor.next_wakeup(now).unwrap(), wakeups + 1);
+        }
+    }
+    assert!(wakeups < 60 * 10, "{wakeups}");
+}
