@@ -148,8 +148,9 @@ impl Settings {
         // only with three levels: 20 GB are about a thousand files.
         o.set_target_file_size_multiplier(2);
         if family == ColumnFamily::Current {
-            // Each write first reads the key, to find out whether it creates or replaces it.
-            o.set_memtable_prefix_bloom_ratio(0.02);
+            // Each write first reads the key, to find out whether it creates or replaces it. The filter is cleared with
+            // every flush, so it is no larger than a full memtable needs: about ten bits for each small row.
+            o.set_memtable_prefix_bloom_ratio(0.008);
             o.set_memtable_whole_key_filtering(true);
         }
         if is_large(family) {

@@ -18,6 +18,9 @@ const ROW_OVERHEAD_BYTES: usize = 96;
 /// Memory of a page besides its fence and entries.
 const PAGE_OVERHEAD_BYTES: usize = 256;
 
+/// Distance between the rows that a search compares first.
+const RANK_STRIDE: usize = PAGE_ROWS_MAX.isqrt();
+
 const CACHE_LINE_BYTES: usize = 64;
 /// The processor reads ahead by itself in longer rows.
 const WARMED_LINES_MAX: usize = 8;
@@ -133,7 +136,16 @@ impl Page {
 
     /// Returns the number of keys below `key`.
     pub fn rank(&self, key: &[u8]) -> usize {
-        self.entries.partition_point(|entry| entry.key() < key)
+        // A binary search would wait for six rows, one after the other. In each of these two steps, the processor waits
+        // for all rows at once.
+        let touch = |entry: &Entry| _ = black_box(entry.row.first().copied());
+        self.entries.iter().step_by(RANK_STRIDE).for_each(touch);
+        let groups = self.entries.chunks(RANK_STRIDE);
+        let below = groups.take_while(|group| group[0].key() < key).count();
+        let start = below.saturating_sub(1) * RANK_STRIDE;
+        let group = &self.entries[start..self.entries.len().min(below * RANK_STRIDE)];
+        group.iter().for_each(touch);
+        start + group.partition_point(|entry| entry.key() < key)
     }
 }
 
