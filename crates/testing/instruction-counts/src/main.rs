@@ -5,6 +5,7 @@
 //! Doubling the count therefore adds the instructions of exactly that many operations. tests/it compares the results
 //! with ceilings.txt.
 
+mod coordination;
 mod log;
 mod member;
 mod operations;

@@ -1,5 +1,6 @@
 //! The operations whose instructions are counted. Each prepares a state that does not depend on the count.
 
+use crate::coordination;
 use crate::log::PlainDir;
 use crate::member::{GROUP, Member, fill};
 use bytes::Bytes;
@@ -56,6 +57,21 @@ pub const ALL: &[Operation] = &[
         name: "append",
         about: "an entry of 300 bytes to the log, written and synced in groups of 100",
         run: append,
+    },
+    Operation {
+        name: "lock",
+        about: "taking and releasing a lock that has been used 5,000 times",
+        run: coordination::lock,
+    },
+    Operation {
+        name: "list",
+        about: "a range of five keys among 5,000 deleted ones",
+        run: coordination::list,
+    },
+    Operation {
+        name: "renew",
+        about: "a renewal of one of 3,000 leases at the leader, with its share of the checks for expiry",
+        run: coordination::renew,
     },
 ];
 

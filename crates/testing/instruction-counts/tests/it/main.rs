@@ -14,6 +14,9 @@ const COUNTED: &[(&str, u64)] = &[
     ("range", 10),
     ("event", 2_000),
     ("append", 2_000),
+    ("lock", 200),
+    ("list", 200),
+    ("renew", 20_000),
 ];
 /// Instructions of a range are reported per key.
 const KEYS_OF_A_RANGE: u64 = 1_000;
