@@ -35,6 +35,22 @@
 //!
 //! Start with [`Connection`]. Its limits are in [`Options`]. `budget` has the one against floods of cheap frames, and
 //! `ping_policy` the one for keep-alive pings.
+//!
+//! # Why not hyper and h2
+//!
+//! There, every call has a task, a channel and several body objects, and its headers are decoded each time. That costs
+//! several times as much as reading a key, and can't be configured away. Here, a header block that is identical to an
+//! earlier one isn't decoded again. Any `:authority` is accepted, as in etcd, because etcdctl 3.4 and etcd's 3.5.0 client
+//! send invalid ones. HTTP/1 is rare and needs WebSockets, so it stays with hyper, and calls between members use tonic.
+//!
+//! The cost is that we have to defend against HTTP/2 attacks ourselves. `connection/tests/attacks.rs` has a test for each
+//! known attack.
+//!
+//! # Conformance
+//!
+//! If you run h2spec against a member, expect its invalid preface test to fail: HTTP/1 shares the port, so the member sends
+//! an HTTP/1 response. Two other tests are flaky, because they send an invalid frame on a stream whose response may already
+//! have finished.
 
 mod bandwidth_ping;
 mod budget;

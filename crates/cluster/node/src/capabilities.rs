@@ -1,4 +1,19 @@
 //! The one gate for features that would stop a member with an earlier version, such as a new kind of entry.
+//!
+//! A member stops if it receives a log entry that it doesn't understand, or a store in a newer format. A feature that needs
+//! either gets a name here, and is only used while `all_support` confirms that every member, including the learners, has
+//! just reported that name. A member that doesn't respond supports nothing. Neither does one with `--keep-cluster-version`,
+//! apart from what its store already uses. You can therefore abandon a rolling upgrade at any point before its last step.
+//!
+//! | Name | Allows |
+//! | --- | --- |
+//! | `store-format-3` | changing the store to format 3 |
+//! | `site-changes` | demoting a voter in a switch of sites. From then on, new members get a snapshot instead of the log |
+//! | `replica` | nothing; it tells automatic replacement to leave this learner alone |
+//!
+//! This check only covers the current members. A member running an earlier release may join later and will need a snapshot
+//! that it can read, so the sender of a snapshot asks the receiver every time. Any new kind of log entry has to allow for
+//! such a member too.
 
 use crate::Peers;
 use membership::Cluster;

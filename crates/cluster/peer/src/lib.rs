@@ -5,6 +5,54 @@
 //!
 //! [`Peers`] sends to the other members, and [`Peers::serve`] handles their connections. Received messages go to an
 //! [`Inbox`], and forwarded requests of clients go to [`Requests`].
+//!
+//! # The protocol
+//!
+//! Members running different releases can form one cluster, so nothing is ever removed from the protocol, and callers must
+//! cope with a peer that lacks a path (404), a method (`UNIMPLEMENTED`) or a field.
+//!
+//! A single listener serves gRPC, HTTP/1 and etcd's own protocol. The gRPC methods and their checksums are defined in
+//! `proto/peer.proto`. Besides the `Peer` service, they include:
+//!
+//! - `LeaseHandover` passes the remaining lease TTLs to the next leader.
+//! - `Diagnosis` reports a member's problems and peer connections to another member's console. This report and
+//!   `MemberStatus` only name rejected clients if the `/version` of the member that asks shows Quorate 0.5 or later.
+//! - `Observer` reports the lease owners, watchers and load that a member has seen.
+//! - `Logins` lists the simple tokens that are in use, as explained in `auth/src/simple/sharing.rs`.
+//!
+//! The `encoding` module of `raft-engine` describes the Raft messages themselves.
+//!
+//! ## Headers
+//!
+//! | Request header | Content | The receiver |
+//! | --- | --- | --- |
+//! | `quorate-cluster-id`, `quorate-member-id`, `quorate-to` | cluster, sender and receiver, in hexadecimal | rejects the request if the cluster or receiver is wrong, or if the sender has been removed |
+//! | `quorate-version` | the etcd version of the sender | |
+//! | `quorate-peer-urls` | up to 16 URLs of the sender | can reply before it has applied the entry that adds the sender |
+//! | `quorate-founding`, `quorate-process` | the sender's founding ID, and a number for its process | rejects a sender until it has compared their histories |
+//!
+//! The response to a probe includes the member's clock in `quorate-time-ms`. Every HTTP response includes
+//! `x-etcd-cluster-id`.
+//!
+//! ## Paths
+//!
+//! | Path | Purpose | If the peer lacks it |
+//! | --- | --- | --- |
+//! | `GET /quorate/raft`, with `Upgrade: quorate-raft/1` | Raft messages without HTTP/2 (`connection/direct`). A sender can open several such streams | messages use the `Raft` gRPC method |
+//! | `GET /quorate/capabilities` | the names of the member's capabilities (`node/src/capabilities.rs`), as a JSON array | they are inferred from its store format |
+//! | `GET /quorate/store-format` | the newest store format that the member accepts in a snapshot | it gets format 2, or an export in etcd's format if it is running etcd |
+//! | `GET /quorate/store-engine` | name and key limit of its storage engine | it gets the files of the sender's engine |
+//! | `GET`, `POST /quorate/founding` | exchange of the two members' founding IDs and lineages | Quorate can't tell whether it has diverged |
+//! | `POST /quorate/store` | a verified copy of the store, for a repair. Headers: `quorate-index-min`, `quorate-new-entry`, `quorate-store-engine`. The response is a sequence of lengths and `SnapshotChunk`s | another member is asked |
+//! | `POST /members/join`, `GET /members/empty`, `GET /members/heard` | replacement of members. The sender may have no ID yet | no automatic replacement |
+//! | `GET /version`, `/members`, `/health`, `/downgrade/enabled` | as in etcd | |
+//! | `/raft`, `/raft/stream/…`, `/raft/snapshot`, `/raft/probing`, `/leases`, `/leases/internal`, `/members/promote/…`, `/members/hashkv` | etcd's protocol, for mixed clusters; crate `rafthttp` | |
+//!
+//! ## Timeouts
+//!
+//! Timeouts for connections and requests are derived from the election timeout. Fetching a peer's version or member list
+//! may take one election timeout, but at least 1 s and 2 s respectively. A silent connection is always closed after 5 s, as
+//! in etcd, and every 256 KiB of a large batch counts as activity.
 
 mod calls;
 mod checksum;

@@ -5,6 +5,37 @@
 //! fields close these gaps; etcd's readers skip them as unknown. One is a checksum of everything except the data,
 //! seeded with the frame's position. The other is the number of bytes before the frame that were not durable when it
 //! was written.
+//!
+//! ```text
+//!  0        8                                              8+n      8+n+p
+//!  ├────────┼──────────────────────────────────────────────┼────────┤
+//!  │ length │ record, n bytes                              │ zeros  │   p: up to the next multiple of 8
+//!  └────────┴──────────────────────────────────────────────┴────────┘
+//!  length, little endian: n in the low 56 bits; top byte 0 if p = 0, else 0x80 | p
+//!  length 0: the end of the segment, whatever follows
+//! ```
+//!
+//! The record is a protobuf message. Its fields must appear in this order, each at most once. Anything else is a bad
+//! record.
+//!
+//! | Field | Type | Content |
+//! | --- | --- | --- |
+//! | 1 `type` | varint | 1 metadata, 2 entry, 3 hard state, 4 checksum, 5 snapshot marker |
+//! | 2 `crc` | varint | CRC-32C over the data of all records so far, across segments |
+//! | 3 `data` | bytes | absent in checksum records |
+//! | 14 `unsynced` | varint | number of bytes before this frame, in this segment, that were not known to be durable when it was written |
+//! | 15 `check` | fixed 32 | CRC-32C over the segment's number and the frame's offset (8 bytes each, little endian), the length field, and the record without the bytes of `data` and without this field. The initial value is the running checksum at the start of the segment |
+//!
+//! Every record in a segment has fields 14 and 15, unless etcd wrote the segment. Together, the two checksums cover every
+//! byte. Because `check` also depends on the position, a frame that is left over from the file's previous use, or embedded
+//! in a user's value, is never mistaken for part of the segment.
+//!
+//! | Data of | Protobuf message |
+//! | --- | --- |
+//! | metadata | opaque; the same in all segments |
+//! | entry | 1 type (0 normal, 1 and 2 configuration change), 2 term, 3 index, 4 data |
+//! | hard state | opaque (Raft's: 1 term, 2 vote, 3 commit) |
+//! | snapshot marker | 1 index, 2 term, 3 conf_state (opaque) |
 
 use support::varint::{get as get_varint, put as put_varint};
 

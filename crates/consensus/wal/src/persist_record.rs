@@ -3,6 +3,19 @@
 //! In a segment, the loss of the last groups looks like a write that never completed. The record tells them apart, as in
 //! "Protocol-Aware Recovery for Consensus-Based Storage". It is written after each sync, but is not synced itself. So it
 //! never promises too much, and after a power failure it is as old as the kernel's last writeback.
+//!
+//! The file has 128 bytes, and its numbers are little-endian:
+//!
+//! | Bytes | Field |
+//! | --- | --- |
+//! | 4 | CRC-32C of the rest. A damaged or missing record is ignored |
+//! | 4, 8, 8 | checksum seed and number of the last segment, and the offset up to which it was synced |
+//! | 8, 8 | term and index of the last entry |
+//! | 1 | 1 if that entry was lost, and the log hasn't caught up with it since |
+//! | 1, N | length of the hard state, and the hard state |
+//!
+//! Records are lost if the log ends before that offset, or directly before that segment. There is no persist record if
+//! fsync is disabled. A lost entry with index 0 means that the log ended at an unknown point before that term.
 
 use crate::dir::{Dir, File};
 use crate::frame::ChecksumSeed;

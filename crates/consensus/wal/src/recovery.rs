@@ -6,6 +6,17 @@
 //! frame shows that the bad offset had been synced, the log is corrupt; otherwise the tail is torn.
 //! Assumes that sector writes are atomic: the last durable sector is written again with the first records of the next
 //! group. The loss of the last groups looks like a torn write here; `persist_record` detects it.
+//!
+//! A record is bad if it cannot be parsed or if a checksum is wrong. In a segment that is not the last, a bad record is
+//! always corruption, because a segment is synced before the next one begins. A torn tail is truncated by writing zeros
+//! from the bad position to the end of the last frame of the torn write.
+//!
+//! A corrupt segment is simply removed if it is followed by intact segments of the same log that contain all entries after
+//! the newest marker. This happens in a directory that has been copied twice.
+//!
+//! Any other corruption is reported with its file and offset, and nothing is modified. Segments written by etcd follow
+//! etcd's rule: a record is torn if it contains a sector of zeros or extends past the end of the file, and is corrupt
+//! otherwise.
 
 use crate::dir::{Dir, File, list};
 use crate::error::read_with_retry;

@@ -16,7 +16,27 @@
 //! | `reader` | reads objects for a restore |
 //! | `legacy` | released items that no member uses |
 //!
-//! Does not know the meaning of an entry, nor how a snapshot is made. Docs: docs/development/design.md.
+//! Does not know the meaning of an entry, nor how a snapshot is made.
+//!
+//! # Design
+//!
+//! The backup contains applied entries rather than the Raft log's files. Applied entries are committed, so any member can
+//! take over from another, whereas those files also contain entries that may still be replaced. A restore applies the
+//! entries with the members' own code.
+//!
+//! Cloud storage can neither rename nor append, and a member can stop at any moment, so the backup has to survive two
+//! members uploading at once. After a restore, the log has different entries at the same indexes, so it starts a new
+//! timeline. The apply thread never waits for the destination.
+//!
+//! A cloned disk has the same IDs, indexes and revisions as the original, so only `lineage::compare` can decide whether a
+//! timeline belongs to a member. If its evidence is inconclusive, the backup starts a new timeline. The most recent writer
+//! doesn't decide which timeline is in use, because a test machine can outlive production, and deliberately returning to an
+//! old directory looks the same as starting it by accident. Instead, a cluster records that it ran alongside another
+//! history, and an operator chooses.
+//!
+//! The Raft log uses etcd's format, which has no timestamps, so an entry is stamped with the time at which its uploader
+//! applied it. Read barriers give each member a lower bound for the time of the commit. If the two are too far apart, the
+//! backup marks the span as untimed.
 
 mod applied;
 mod bugs;

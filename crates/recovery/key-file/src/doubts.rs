@@ -1,4 +1,8 @@
 //! What a guess about a file may do: it always warns, and it refuses only to delete keys.
+//!
+//! Any rule that tells a wrong file from a right one by its content also catches some right ones, and somebody's pipeline
+//! imports those. The readers in `document` therefore fail only if a file is invalid. Everything else is a doubt, which is
+//! weighed after the comparison with the cluster, when it is known whether keys would be deleted.
 
 use crate::GuessBug;
 use seeded_bugs::seeded_bug;

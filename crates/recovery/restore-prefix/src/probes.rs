@@ -1,4 +1,6 @@
 //! Finds out what etcd would say to a write. Its API tells a client neither its limits nor its own permissions.
+//!
+//! A padded read finds the size limit, and a delete in a branch that never runs finds the permissions.
 
 use crate::PlanBug;
 use crate::batch::{Write, transaction};

@@ -4,6 +4,9 @@
 //! revision with a string that describes the write. Members recognize that, run all their checks, and answer `true`. To
 //! etcd and to Quorate up to 0.5 it is a read whose conditions are false, and [`crate::probes`] has to take over. Unlike a
 //! method of its own, this also passes through any proxy, which adds its namespace to the keys.
+//!
+//! A real transaction whose condition is false would predict errors exactly too, but it fills the log and can raise
+//! NOSPACE.
 
 use crate::batch::{Write, transaction};
 use crate::cluster::{CallError, Cluster};

@@ -5,6 +5,18 @@
 //!
 //! One cluster can go through all three kinds of recovery, and each must outrun the others. The model of the crate
 //! `restore-cluster` mixes them.
+//!
+//! The *known revision* is the highest one in the restored state, in the member's current and set-aside data, and in all
+//! timelines of the backup. If all of those are lost, only the time remains as evidence, so there is also a *clock
+//! revision* of 10,000 per second since 1970. A lead of 10^12 is added to it on a machine without data, and if the known
+//! revision is already more than half of that ahead of the clock.
+//!
+//! | Recovery | New revision | Why all machines agree |
+//! | --- | --- | --- |
+//! | `member restore` | The clock revision if it is above the known one, and otherwise the known one plus a billion | The first machine chooses, and the others get its plan |
+//! | `member force` | The same, and at least a billion above the survivor's | It is a log entry |
+//! | `site promote` | The clock revision without the lead, and at least a billion above the replica's | It is a log entry |
+//! | Restore on start | At least a billion above all timelines. For a cluster that was lost before it uploaded any data, the start time in its timeline's name stands in for the clock | They read the same listing, and compare their results |
 
 use seeded_bugs::seeded_bug;
 use std::ops::Range;

@@ -1,7 +1,18 @@
-//! Decisions of automatic member replacement. docs/development/design.md has the reasons.
+//! Decisions of automatic member replacement.
 //!
 //! The leader takes one step for each request of a member that wants to join or to vote. A step depends only on the
 //! current members and their health, so a new leader continues where the previous one stopped.
+//!
+//! A member that has lost its data must not return under its old ID, because it has forgotten its votes. Replacing it takes
+//! three membership changes, and the new process repeats its request until it is a voter. No plan is stored in the log,
+//! because etcd couldn't apply one, and a plan can become wrong while it waits.
+//!
+//! - A name or URL in a request proves nothing. Otherwise, a copied configuration could remove a member that is merely
+//!   restarting.
+//! - The old voter is removed before the new one is promoted, because four voters with one missing would need all three of
+//!   the others.
+//! - An absent member is only removed when there is a successor. Otherwise the cluster gains nothing, and the member can't
+//!   come back.
 
 use crate::{Cluster, Member};
 use model::MemberId;

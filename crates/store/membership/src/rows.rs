@@ -1,4 +1,7 @@
 //! Storage format of the membership. The caller writes the rows in the batch of the change itself.
+//!
+//! `cluster/site-member/`, followed by an ID (8 bytes), is an empty row. It says that a switch or a promotion has named
+//! this member, which is therefore a replica whenever it is a learner.
 
 use crate::{Downgrade, Error, Member, Version};
 use bytes::{BufMut, Bytes, BytesMut};

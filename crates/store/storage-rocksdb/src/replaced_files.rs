@@ -1,6 +1,10 @@
 //! Removes replaced files only now and then.
 //!
 //! `cp -r` and `tar` fail if a file that they have listed is gone, and `kubeadm upgrade` copies a running member in that way.
+//!
+//! With at least 4 GiB free, obsolete files are therefore deleted only every five minutes, or sooner if they add up to the
+//! size of the store (at least 16 and at most 256 MiB). A copy still can't start if the store added a file meanwhile, or
+//! was being defragmented.
 
 use crate::db::Db;
 use crate::error::runtime_error;

@@ -5,6 +5,11 @@
 //! read once per sweep instead of once per watcher, and no watcher starves. Watchers with equal range, filters and
 //! position are matched once and share one encoding. The hub's lock is not held during reads and matching. Meanwhile
 //! the watchers being served are in state [`SyncState::CatchingUp`].
+//!
+//! Such groups are common, because after a restart clients may create a thousand watchers with the same start revision. To
+//! keep a group together, a full queue still accepts a response that has the same events as the previous one. A stream can
+//! therefore hold one extra response per watcher. Live events are only encoded once anyway, so they need groups only if a
+//! revision has too many matches.
 
 use crate::Error;
 use crate::hub::Shared;

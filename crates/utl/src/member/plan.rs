@@ -1,6 +1,8 @@
 //! The agreement of the machines of one restore.
 //!
 //! Only the first machine chooses the revision. The others get its choice as a [`Plan`], so their clocks do not matter.
+//!
+//! The member IDs and the cluster ID are derived from the plan, so members with different plans never form a cluster.
 
 use std::fmt;
 use std::str::FromStr;

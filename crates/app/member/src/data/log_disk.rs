@@ -1,4 +1,8 @@
 //! Measures the disk of the log, so that a member keeps extra segments only while there is room for them.
+//!
+//! Operators copy running members even though they shouldn't, so the files are kept in a state that usually survives it. A
+//! member keeps five log segments, unless it had less than 1 GiB free at startup. That lets clients write about 60 MB
+//! between copying the store and copying the log.
 
 use config::Config;
 use node::DiskSpace;

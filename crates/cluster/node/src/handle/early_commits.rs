@@ -2,6 +2,9 @@
 //!
 //! In etcd, the leader is the first to commit. Clients rely on that in requests that have no read barrier. These must also
 //! work without a quorum, so the wait is limited.
+//!
+//! Hashes, snapshots, lease listings, new watches and transactions with only comparisons wait for up to an election
+//! timeout. A status request waits for up to two heartbeat intervals.
 
 use super::Handle;
 use raft_engine::DelayBug;

@@ -1,4 +1,8 @@
 //! Limits the keys that a transaction visits, before it is proposed.
+//!
+//! All writes wait while a transaction is applied, and a few kilobytes of range comparisons can take minutes. The key
+//! counts provide a cheap estimate for `max-txn-keys`. Lowering `max-txn-ops` wouldn't help, because nested transactions
+//! multiply it.
 
 use super::Handle;
 use crate::{Caller, Error, Result};

@@ -1,4 +1,7 @@
 //! Flushes the store periodically, so that the log can be truncated. Also removes replaced stores and expired tokens.
+//!
+//! Because a flush creates several files, it happens after a minute only if 4 MiB has been written, and otherwise after ten
+//! minutes.
 
 use super::job::{Job, NEVER};
 use crate::state::shared::Shared;

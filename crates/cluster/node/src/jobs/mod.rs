@@ -1,4 +1,21 @@
 //! Background jobs. Each is a [`Job`], which threads run in production and the simulator runs in tests.
+//!
+//! A job has a single `turn(now)` function, which never waits. Jobs aren't async tasks, because most of them use the store
+//! and would block a runtime thread.
+//!
+//! A job sleeps until an event wakes it. The lease, watch, compaction and flush jobs also run every five seconds in case a
+//! wake-up is lost. The simulator runs without that timer, so that it notices lost wake-ups. Some of a member's work still
+//! needs a timer, because no event announces it:
+//!
+//! | Work | Interval | Reason |
+//! | --- | --- | --- |
+//! | Checking for corruption | 1 s | Storage engines record corruption, but have no callback for it |
+//! | Storage engine housekeeping | 5 s | The engine measures its own usage over that period |
+//! | Sharing and saving simple tokens | 1 s, with authentication | Other members must learn that a token is in use before it expires there |
+//! | Expiring simple tokens | 500 ms, with authentication | A token's TTL starts at the next check |
+//! | Watching for diverged peers | 400 ms | The record of outages needs observations less than a second apart |
+//! | Keep-alives to peers | 1 s, for all streams together | A peer closes a stream that has been silent for 5 s |
+//! | The console's timeline | 1 s | It samples the member's state |
 
 mod compact_when_full;
 mod compaction;

@@ -1,4 +1,8 @@
 //! Lets the lease renewals of many clients share one request to the leader, which costs more than the renewals in it.
+//!
+//! A follower combines the periodic renewals of all its clients into one request, at most four times per heartbeat
+//! interval. A client's first renewal, and renewals in quick succession, are forwarded immediately. An expired lease can
+//! hold up a batch, so after a quarter of an election timeout, each client's renewal is retried on its own.
 
 use model::LeaseId;
 use parking_lot::Mutex;

@@ -4,6 +4,9 @@
 //! The engine therefore queues all completions of a batch per RPC thread and wakes that thread once. The thread wakes
 //! all its tasks before any of them runs, so each connection sends its responses in one write. Proposals and ReadIndex
 //! requests made in one poll are batched the other way.
+//!
+//! Batches can also be too large. If the apply thread answers all clients at once, it has nothing to do until their next
+//! requests have been synced. It therefore splits large batches, at the cost of more syncs.
 
 use super::pending::PendingRequests;
 use super::waiter::{ReadIndexResult, RequestResult, Waiter};

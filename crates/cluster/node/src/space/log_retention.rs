@@ -1,4 +1,12 @@
 //! Decides how much log stays on disk for followers that return.
+//!
+//! A voter retains up to a third of its store's size, and only uses spare space for that. It leaves a fifth of the disk
+//! free, and at least 1 GiB plus twice the size of the store if both share the disk. By default, the store and the retained
+//! segments together also stay within the quota.
+//!
+//! The cost is that the log can't reuse files while the retained part is growing, so it has to fill more new segments with
+//! zeros. That adds up to a tenth to the bytes written per put, until the store stops growing. To keep it from starting
+//! again after every compaction, the limit follows the store's peak size, up to one and a half times its current size.
 
 use wal::RetentionLimit;
 

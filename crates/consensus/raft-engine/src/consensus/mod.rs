@@ -22,6 +22,18 @@
 //! | does not compact its log | `log::retention` and `replication::catch_up` keep it as long as followers need it |
 //! | sets a follower back after a late rejection | `replication::rejections` ignores it |
 //! | panics on some messages | `raft_core::validate` drops them |
+//!
+//! # The `raft` crate stays at 0.7.0
+//!
+//! There is no later version on crates.io, and a git dependency would break builds from a registry mirror. This module
+//! therefore makes up for what raft-rs has gained since then, up to commit `aafb07c`:
+//!
+//! | Commit | Change | In Quorate |
+//! | --- | --- | --- |
+//! | `3cfa667`, `a76fb6e`, `0d01b20` | Applies entries before they are locally durable | `log::apply_positions` |
+//! | `2fbeee5` | A late rejection doesn't move a follower back behind what it has acknowledged | `replication::rejections` |
+//! | `f60fb9e` | A candidate reads its unapplied entries in pages | Not needed, because they are already in memory |
+//! | `63aec46` | An option to disable proposal forwarding | Not needed, because the engine decides what to forward |
 
 mod election;
 mod event;

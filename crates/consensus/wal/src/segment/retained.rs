@@ -2,6 +2,10 @@
 //!
 //! They can take gigabytes, so they are no longer part of the log. Recovery and verification do not read them, and they
 //! need neither a file descriptor nor memory for each entry. Losing one costs a follower a snapshot, and nothing else.
+//!
+//! They are named like spare files, so an earlier release deletes them after a rollback. A leader indexes them on demand,
+//! newest first, when a follower would otherwise need a snapshot. The running checksum proves that each file belongs to
+//! this log.
 
 use super::Segment;
 use crate::RetentionBug;

@@ -1,5 +1,8 @@
 //! The data that the kernel holds for a client. It is charged like the responses that it came from, and shows whether the
 //! client reads, whatever its protocol.
+//!
+//! cgroup v2 counts these send queues toward the member's memory. `TCP_NOTSENT_LOWAT` limits only their unsent part, since
+//! a smaller buffer would slow down distant clients.
 
 use super::account::Claim;
 use super::charge::Charge;

@@ -1,5 +1,15 @@
 //! Key-value calls that the task of their connection answers: gets of single keys, puts, deletes, and transactions of
 //! single keys. The services answer all others.
+//!
+//! For a single-key get, even a future, a timer and a response body cost more than the read itself. Here, gets that arrive
+//! together share one read barrier and one lookup, and all calls share one timer. The drawback is that a get that waits for
+//! the disk delays the other calls on its thread.
+//!
+//! A write is copied only once, from the read buffer into its log entry. If it has a field that this version doesn't know,
+//! it is re-encoded without that field. Otherwise, members running different versions could apply different writes.
+//!
+//! Other methods use futures, which are the clearest way to wait for several events. Both paths call the same checks, and
+//! `tests/it/direct.rs` compares their responses.
 
 use super::admit::{AdmissionHeaders, admit};
 use super::connection::Connection;

@@ -1,6 +1,10 @@
 //! Recognizes a refused call when its client repeats it here, which shows that the client has no other member.
 //!
 //! A new connection alone proves nothing: etcd's Go client connects to all its endpoints again and again.
+//!
+//! A call counts as repeated if it comes back with the same deadline and content. A client with several endpoints that
+//! repeats a request without a deadline can look the same, and then waits as it would with etcd. A client that has come
+//! back is disconnected again after five seconds, in case another of its endpoints has a leader by then.
 
 use api::methods::Rpc;
 use fair_table::FairQueue;

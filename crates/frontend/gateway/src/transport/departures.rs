@@ -1,4 +1,11 @@
 //! Clients that were sent to other servers a moment ago.
+//!
+//! The next connection from such a client is closed, because jetcd would come straight back and only retries once. That can
+//! affect another program on the same host if it uses the same HTTP/2 settings.
+//!
+//! A member without a leader doesn't simply close its port. The port is still needed for health checks, status requests and
+//! serializable reads, and clients with one endpoint would back off for up to two minutes after many failed connections. A
+//! follower with a slow network refuses nothing, because it can't know whether the others are any faster.
 
 use http2::Fingerprint;
 use std::collections::VecDeque;

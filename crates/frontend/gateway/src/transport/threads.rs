@@ -3,6 +3,13 @@
 //! Each accepted socket goes to the thread with the fewest connections. The kernel could distribute them
 //! (SO_REUSEPORT), but it uses a hash of the addresses. etcd's clients are few and long-lived: with ten of them, one
 //! thread of four would sometimes serve none.
+//!
+//! Each thread has its own single-threaded runtime, because a runtime that moves tasks between threads would break up the
+//! batches of requests and responses. There are at most four by default, because more would take cores away from the apply
+//! thread and make the batches smaller.
+//!
+//! As a result, one connection can't use more than one core for small requests, and handlers must not block. Password
+//! checks, large JSON messages and ranges that aren't limited to 500 keys run on other threads.
 
 use super::application::Application;
 use super::client::{ConnectionGuard, Phase, Transport};

@@ -7,6 +7,15 @@
 //!
 //! The tag is a CRC-32C, or that of AES-256-GCM. It includes the name of the object, the number of the frame and its two
 //! marks. So an object that is incomplete, or that has another object's contents, is rejected.
+//!
+//! The magic is `QRTARCH2`, and a frame has up to 256 KiB of content. The content is compressed if that makes it shorter,
+//! and is encrypted after that. In the input of the tag, the frame number has 8 bytes and the marks have one, in which bit
+//! 0 marks the last frame and bit 1 a compressed one. Each object's key is derived from its salt and the key file with
+//! HKDF-SHA-256.
+//!
+//! Format 1 starts with `QRTARCH1` and has no compressed frames. A timeline can contain objects in both formats. This is
+//! safe in a mixed cluster, because members that write format 1 never read objects: they merge segments from memory, and
+//! find expired objects by their names, which are the same in both formats.
 
 use crate::format::compress::{compress, decompress};
 use crate::format::key::{Key, SALT_BYTES};

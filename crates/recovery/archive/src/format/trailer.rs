@@ -1,6 +1,8 @@
 //! The checksum of the log that an object joins: before a segment, or at the last entry of a snapshot.
 //!
 //! It follows the last frame, where earlier versions stop reading, and has a CRC-32C of its own.
+//!
+//! Both numbers have 4 bytes, and the CRC-32C covers the object's name and the checksum. The trailer is optional.
 
 use std::io::{self, ErrorKind, Read, Write};
 

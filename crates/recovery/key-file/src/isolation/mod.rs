@@ -2,6 +2,14 @@
 //!
 //! The child is a new run of the member's own program. It confines itself, greets its parent, reads the request from standard
 //! input, and writes the result of [`crate::upload`] to standard output.
+//!
+//! A thread wouldn't do, because a parser can't be paused, and a guard in front of it only approximates its grammar. The
+//! member runs `/proc/self/exe`, which still works after an upgrade has replaced the binary. Before the child receives the
+//! file, it closes inherited descriptors, sets its resource limits and installs a seccomp filter.
+//!
+//! The member doesn't trust the result. It buffers it on disk, and loads and checks it after the child has exited, so that
+//! the two never need their memory at the same time. `quoratectl` parses in its own process, so the parsers also limit
+//! their depth and their work.
 
 mod child;
 mod confinement;

@@ -1,4 +1,8 @@
 //! The placeholder for etcd's database. It also names the member, which ties the store to its log.
+//!
+//! etcd and Quorate can continue the same log, but each has its own applied state. The placeholder keeps etcd from
+//! starting, and renaming that one file hands the directory over in either direction. It is a text file with two fixed
+//! lines, followed by the hexadecimal `member ID` and `cluster ID` once the log exists.
 
 use crate::files::error::At;
 use crate::files::{Disk, Layout, Result};

@@ -2,6 +2,8 @@
 //!
 //! etcd's database is written under a temporary name, and the log is rewritten in place. Quorate can still start then.
 //! The rename of the database over the placeholder changes the owner, and the store is removed last.
+//!
+//! The log is rewritten in place because its directory may be a mount point or contain other files.
 
 use crate::bugs::DataDirBug;
 use crate::data_dir::DataDir;

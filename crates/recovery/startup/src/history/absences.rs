@@ -2,6 +2,17 @@
 //!
 //! They separate a disaster recovery from a mistake: an operator restores a cluster after it has lost its quorum, and not
 //! while it works. All times are milliseconds of this machine's clock. Other members report only ages, so clocks need not agree.
+//!
+//! A member writes this record only while a peer is absent, at first every second and later every minute, so a crash can
+//! extend an outage by at most that interval. From the record and the age of a diverged peer's history, it concludes
+//! whether its own cluster had a quorum when that history began. It sends this conclusion with its profile.
+//!
+//! - To conclude that the cluster kept working, it needs a read barrier after the peer's response, because its leader may
+//!   already be gone.
+//! - To conclude that there was no quorum, it needs enough voters to overlap every quorum. A running member ignores outages
+//!   under ten seconds.
+//! - If the record is missing, the clock was set back, or the time is at the edge of an outage, there is no conclusion.
+//!   Both sides then keep running and report the conflict.
 
 use crate::AuthorityBug;
 use membership::Member;

@@ -1,4 +1,8 @@
 //! An operator's choices between two histories, without I/O.
+//!
+//! A choice names the discarded history, and has a round number so that a later choice can reverse it. Members with the
+//! same history pass it on. `quorateutl` writes it into a data directory, because the member may have stopped and the two
+//! sides may have different passwords.
 
 use crate::founding::{Record, Stage};
 use serde::{Deserialize, Serialize};

@@ -2,6 +2,9 @@
 //!
 //! A wrong stop is an outage that etcd would not have. So each of the [`RULES`] needs an authority: the member's own
 //! cluster, or an act of an operator. In all other cases both sides continue, and report each other.
+//!
+//! A forced recovery or a promotion can be proven from its lineage. A restore can't, because the same files could be a
+//! disaster recovery or a mistake next to a healthy cluster. Only the timing tells them apart (`absences`).
 
 use super::absences::{Finding, SERVICE_MAX_MS};
 use super::profile::{Origin, Profile, overlap};

@@ -3,6 +3,10 @@
 //! Its row repeats the compacted revision and the progress of the compaction, and is written with each change of those.
 //! A release without [deletion records](super::deletions) leaves the row alone. The difference then shows that history
 //! was removed without a record, whichever way the store has taken since.
+//!
+//! The floor rises whenever history is removed without a record, or replaced by another history. A high floor can only
+//! cancel more watches. After a recovery that reuses revisions, nothing distinguishes a client of the lost history from one
+//! of the new, so the floor is set a billion revisions ahead.
 
 use crate::format::meta::{CompactionProgress, StoreMeta};
 use crate::{HistoryGapBug, Result};

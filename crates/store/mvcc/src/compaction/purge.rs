@@ -3,6 +3,15 @@
 //! A pass finds the retained records, and has the engine rewrite the extents that have the fewest of them. That removes
 //! rows from all snapshots, and is durable at once. So it waits until the compaction steps that made them obsolete are
 //! durable too, and until no view from before these steps exists.
+//!
+//! `log` is written in order, so RocksDB can move its files down a level without merging them. Writing tombstones for
+//! compacted versions would prevent that, because each new file would overlap all the others. A purge instead works like a
+//! tracing garbage collector: it collects the records that `current` and the recent history refer to, and filters files
+//! until at most about a third of `log` is obsolete.
+//!
+//! - A pass reads all keys and needs 8 bytes of memory for each, so it waits until there is a lot to reclaim.
+//! - Hashes and client snapshots read all of `log`, and skip obsolete records by the same rule.
+//! - Engines that can't purge get ordinary deletions instead.
 
 use super::purge_plan::{Rewrite, Tolerance, rewrites};
 use super::retained::Retained;

@@ -3,6 +3,8 @@
 //! The last change of a key up to the compacted revision is a put or a deletion. The store keeps such a put, because a
 //! read at that revision returns it. A deletion has a tombstone until a compaction step moves it to the
 //! [record of deletions](super::deletions). So puts cost a compaction nothing extra, and a search never has to wait for one.
+//!
+//! In return, a search reads the keys of its range once, which the client would otherwise have done with a list.
 
 use super::deletions;
 use super::floor::Floor;

@@ -3,6 +3,9 @@
 //! A merged span also covers the keys in between, so it can only cancel more watches, never hide a deletion. The aim is
 //! to cover few keys that are watched separately. Clients watch a directory such as `/services/mail/`, so a merge stays
 //! within one directory for as long as it can, and begins with the directory that has the most spans.
+//!
+//! A stored span has its newest revision (8 bytes), followed by its first and last key. Each key follows its length (2
+//! bytes), and is cut at 512 bytes. An empty last key equals the first.
 
 use super::deletions::corrupt;
 use crate::Result;

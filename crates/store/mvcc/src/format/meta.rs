@@ -1,4 +1,18 @@
 //! The two rows that hold the state of the store and the progress of its compaction.
+//!
+//! `mvcc/head` is part of every batch that changes one of its numbers. Its first byte is the format, whose highest bit is
+//! set while a large request is partly written. That is the only time that undo records exist. A member opens formats 1 to
+//! 3, and leaves a store with a newer one untouched. A new store starts in format 2, and every such store is also valid in
+//! format 3, so the upgrade takes a single batch.
+//!
+//! `revision` is the newest revision, and remains even if all its rows have been compacted. `compacted` is the oldest
+//! readable revision, or -1 before the first compaction, and `previous` is the value before that. `written` is the total
+//! size of all versions ever written, each counted as the length of its `KeyValue` plus 48 bytes. `allocated` is the
+//! largest size in use since the last defragmentation.
+//!
+//! `mvcc/sweep` is part of every batch of the physical compaction. Everything made obsolete by compactions up to `finished`
+//! counts as removed. `target` is the compaction in progress, or 0, and `next` is the first record that it hasn't
+//! processed. `reclaimed` is the total size of all removed versions, so `written` minus `reclaimed` is the size in use.
 
 use crate::{Error, Result};
 use bytes::{BufMut, Bytes, BytesMut};

@@ -1,4 +1,4 @@
-//! Encoding of the stored rows. docs/development/formats.md describes the same for people who read files.
+//! Encoding of the stored rows.
 //!
 //! ```text
 //! current   user key                         -> KeyValue, trailer: the newest version; or, if `log` has the value,
@@ -18,7 +18,7 @@
 //!
 //! KeyValue  mvccpb.KeyValue as on the wire; of a delete only key and mod_revision
 //! Event     mvccpb.Event around the KeyValue, without prev_kv
-//! trailer   1 byte: bit 7 delete, bits 0..7 sub; if those are 127, the sub is in the 8 bytes before the trailer
+//! trailer   1 byte: bit 7 delete, bits 0 to 6 sub; if those are 127, the sub is in the 8 bytes before the trailer
 //! separated the sub with bit 63 set, which no sub has
 //! replaced  varint main, and unless that is 0: varint sub, varint length of its KeyValue
 //! ```
@@ -27,8 +27,52 @@
 //! version that a change made obsolete. With it, compaction finds obsolete versions without an index. The trailer is at
 //! the end so that a row of `current` is a suffix of its `log` row. Both rows, and the event for watchers, are slices
 //! of one buffer. A large value is stored in `log` only, because the engine rewrites `current` again and again, and
-//! `log` hardly ever (docs/development/design.md). Format 1 stored all values in `current`; its rows remain
+//! `log` hardly ever. Format 1 stored all values in `current`; its rows remain
 //! readable. Format 3 has the rows of format 2, but fewer in `versions`, and obsolete ones may remain in `log`.
+//!
+//! # An example
+//!
+//! This is a put of `key` as the fourth change (sub revision 3) in revision 300, replacing the version from revision 20:
+//!
+//! ```text
+//! 00 00 00 00 00 00 01 2c  00 00 00 00 00 00 00 03    key in log
+//! 6b 65 79  00 01                                     versions, in format 2: the replaced version, under this key:
+//! ff ff ff ff ff ff ff eb  ff ff ff ff ff ff ff ff      "key", end of key, 20/0 with all bits inverted
+//! 14 00 11                                            log: replaced 20/0, whose KeyValue had 17 bytes
+//! 12 10                                               log: Event { kv (16 bytes) }             ┐
+//! 0a 03 6b 65 79  10 14  18 ac 02  20 02  2a 02 68 69 log and current: KeyValue                ┘ as watchers receive it
+//! 03                                                  log and current: trailer
+//! ```
+//!
+//! `KeyValue` and `Event` are encoded as Go's protobuf library encodes them: fields in numerical order, and fields with the
+//! value zero omitted. Clients receive these bytes, and HashKV hashes them. For a delete, it hashes only the key. In an
+//! escaped key, `00` becomes `00 ff`, and `00 01` ends the key. `replaced` can refer to a version that has been compacted.
+//!
+//! # Which rows exist
+//!
+//! - `current` has one row for each key that exists at a readable revision: its newest version, or the tombstone of its
+//!   deletion.
+//! - `log` has every version that is needed to read at or above the `compacted` revision. Older versions remain until
+//!   compaction reaches them, or in format 3, until they are purged. A record that compaction has processed is only live if
+//!   `current` or a later record refers to it, or if it is a deletion at the compacted revision.
+//! - `versions` indexes every deletion after which the key was recreated. It also indexes some of the changes that
+//!   compaction hasn't processed yet. For revisions that were written in format 2, these are the versions that each change
+//!   replaced. For later ones, they are the puts whose version number is a multiple of 8, or whose `KeyValue` is at least
+//!   2 KiB.
+//! - `counts` divides the key space into chunks. The first chunk begins at the empty key, and its row can be missing if it
+//!   has no keys.
+//! - `mvcc/separated` is absent if there is no such key, and `mvcc/inline` if none is known.
+//!
+//! After a crash, the engine holds a prefix of the batches, each of them complete, so these invariants always hold.
+//! `Store::verify` checks them.
+//!
+//! # Large values
+//!
+//! Values of 2 KiB or more count as large. Both kinds of `current` rows can exist for any size, because the threshold can
+//! change. RocksDB's blob files would spare the rewrites, but not the second copy.
+//!
+//! A range of large values costs one lookup per key, which takes about ten times as long as stepping to the next row. That
+//! is why small values stay in `current`. Counts, keys-only ranges and revision filters need no lookup.
 
 pub(crate) mod kv;
 pub(crate) mod meta;

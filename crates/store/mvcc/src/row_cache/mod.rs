@@ -1,8 +1,17 @@
-//! Keeps the rows of `current` in memory, from the lowest key on and as far as they fit (docs/development/design.md).
+//! Keeps the rows of `current` in memory, from the lowest key on and as far as they fit.
 //!
 //! The cache serves small values, so the engine stores them once, in `log`. When the rows outgrow the cache, each commit
 //! evicts the highest ones, and copies their values back into `current`. Rows with and without their value are valid at
 //! any time: a crash or another size of the cache changes only the speed of reads.
+//!
+//! - The cache covers one contiguous range of keys rather than the most popular ones, because a scan has to know that no
+//!   key is missing.
+//! - A lookup is a chain of CPU cache misses, so the apply thread decodes up to 16 entries ahead and prefetches all of
+//!   their rows at once. Gets that arrive together do the same.
+//! - The writer updates the cache in place, and a reader with an older view asks the engine for any rows that have changed
+//!   since. With a copy-on-write tree, every slow reader could pin its own copy of all rows.
+//! - After startup, the cache fills in the background (`load`). Each step holds the writer's lock, even while it reads from
+//!   disk.
 
 mod fences;
 pub(crate) mod load;

@@ -5,6 +5,9 @@
 //! crash comes first, the next start rolls the store back to its last commit, and the Raft log repeats the request.
 //!
 //! Undo records have no values, because `log` has them. They also leave out the rows of `log`, which are all new.
+//!
+//! For each replaced row, a record has one byte with twice the number of its column family, plus 1 if the row existed. The
+//! key and the value follow, each after a varint length.
 
 use crate::format::kv::Input;
 use crate::format::meta::{STORE_META_KEY, StoreMeta};

@@ -1,4 +1,6 @@
 //! Responses to a client, whose events are encoded once for all watchers that receive the same ones.
+//!
+//! A response is a small message followed by a reference to the events, which protobuf allows to come last.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use model::pb::etcdserverpb::WatchResponse;

@@ -2,6 +2,8 @@
 //!
 //! A replica cannot read its lag from the log: a heartbeat has the commit index only as far as its receiver has entries.
 //! Barriers need no common clock, and work with any leader.
+//!
+//! A replica runs a barrier twice per election timeout, which also detects a link that has failed in only one direction.
 
 use super::SiteBug;
 use crate::state::inner::NodeInner;

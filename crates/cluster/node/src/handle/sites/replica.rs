@@ -2,6 +2,10 @@
 //!
 //! Neither the log nor the store has it, so the voters may run etcd or an earlier version. Only a member that a switch
 //! of sites has demoted needs no setting.
+//!
+//! When a learner is added, each voter checks the committed entry against its own `--max-learners`, and the log doesn't
+//! record the result. A replica therefore spends up to three seconds asking the voters before it applies such an entry, and
+//! falls back to its own limit.
 
 use super::SiteBug;
 use super::lag::Lag;

@@ -6,6 +6,9 @@
 //!
 //! The usage of a user is that of all keys that it may write, including those that other users wrote. It follows from the
 //! replicated state, so no owner is stored with a key.
+//!
+//! Writes that arrive while a member is still counting its keys after startup can also exceed a quota. History has its own
+//! limit, since a user could otherwise not free space by deleting keys.
 
 mod idle;
 mod limits;

@@ -3,6 +3,9 @@
 //! The raft engine applies committed entries without waiting for the own disk. A storage engine may flush whatever it has,
 //! at any time, and no version starts with a store that is ahead of its log. So these batches wait here, in order, and
 //! readers see them on top of the engine's rows. A crash loses them, and the member gets the entries again.
+//!
+//! Hashes, backups and client snapshots may include entries that only other members have on disk, but those are committed
+//! all the same. Membership changes and checkpoints for followers wait for the log.
 
 mod cursor;
 mod layers;

@@ -7,6 +7,9 @@
 //! All followers usually suspect at the same moment. To avoid a split vote, each of them grants its pre-vote only to a
 //! better candidate: one with a longer log, or with an equal log and a lower ID. If that fails, raft's random timeouts
 //! take over.
+//!
+//! Random timeouts alone can cost a second election timeout. The price of avoiding them is that a leader that pauses for
+//! slightly longer than the election timeout is always replaced, and one that a firewall rejects is replaced immediately.
 
 use std::cmp::Reverse;
 

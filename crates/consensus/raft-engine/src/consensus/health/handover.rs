@@ -5,6 +5,13 @@
 //! - A priority counts only if its member is about as fast as the fastest, and has not handed over for its disks lately.
 //! - Each handover doubles the time until the next one of this member, because slowness can follow the leader's load. Only
 //!   a stall does not wait for that.
+//!
+//! No fixed latency threshold suits all disks, so a leader compares itself with the other members. A leader whose log has
+//! stalled can still start a transfer, because that needs no write. It can't vote, though, so it stays if the others don't
+//! form a quorum on their own.
+//!
+//! Unlike the priority in raft-rs, leader priority doesn't affect votes: after a failure, it matters more to elect a leader
+//! quickly than to elect the best one.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -9,6 +9,17 @@
 //! | a quorum | not needed | one |
 //! | part of a quorum, and far apart | the reader's term queries, sent with its request | one |
 //! | anything else, and for the leader's own reads | a round of heartbeats (`confirmations`) | two |
+//!
+//! Term queries work with four to ten voters. The leader responds immediately, naming the voters and how many of them must
+//! be in its term. No clock is involved in any of the three ways.
+//!
+//! The index is the leader's commit index or its highest grant (`replication::grants`), whichever is higher, because no
+//! member has committed more. A granted index may never be committed, so reads start over when the leader changes. etcd and
+//! older versions treat the index in a response as committed, so they only get one once it is.
+//!
+//! A follower's request only confirms itself. Heartbeat rounds are numbered, and only confirm the reads that arrived before
+//! them. An unanswered round is repeated every 500 ms. Each response also confirms all earlier rounds, so this works with
+//! any round-trip time.
 
 mod confirmations;
 mod messages;

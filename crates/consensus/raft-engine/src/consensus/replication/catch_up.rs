@@ -4,6 +4,9 @@
 //! would need the next snapshot at once, and so on for ever. They therefore stay on disk (`backlog`), and are read back
 //! in parts. The leader gives a follower up if it is silent, or if the backlog outgrows the snapshot: the next snapshot
 //! is then the shorter way.
+//!
+//! The limit is the size of the snapshot plus 1 GiB. If more than that is written during a transfer, the follower's
+//! connection is too slow to ever catch up.
 
 use std::collections::BTreeMap;
 

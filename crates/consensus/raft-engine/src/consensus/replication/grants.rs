@@ -8,6 +8,16 @@
 //!
 //! A grant is an append without entries, so a member that does not know the flag takes no harm from it. Grants are optional,
 //! and live in memory for one term.
+//!
+//! The leader grants nothing in these cases:
+//!
+//! - A membership change is pending. A follower that applied its own removal early could exit before the leader had
+//!   received its acknowledgment.
+//! - Entries are queueing on the network, because reads would have to wait behind them.
+//! - The grant would save less time than it costs (`round_trips`).
+//!
+//! Without a grant, a commit is still announced immediately rather than with the next append, because watchers on followers
+//! are waiting for it.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -6,6 +6,9 @@
 //!
 //! A receipt changes only which entries the leader sends next, never what it counts as durable. The follower checks each
 //! append as always, so a wrong or late receipt can do no harm.
+//!
+//! Without receipts, Raft sends a follower at most 512 appends beyond its last acknowledgment, and only one after an
+//! election. The alternative, forwarding client requests to a healthy member, would need a second code path for every call.
 
 use std::collections::BTreeMap;
 

@@ -2,6 +2,11 @@
 //!
 //! Each has a thread of its own, but any thread may run it. Both can block for as long as a disk hangs, so a thread never
 //! begins with one while the other waits for that thread.
+//!
+//! While only one entry is in flight, the thread that received a Raft message also appends, syncs or applies it, which
+//! saves a wake-up. With more entries, the log writer and the applier each run on their own thread, and batches form. The
+//! disk can hang during that work, but each role runs on only one thread at a time, so at most two receiving threads are
+//! ever blocked.
 
 #[cfg(feature = "shuttle")]
 use crate::engine::sync::seeded_bugs::{self, SeededBug};

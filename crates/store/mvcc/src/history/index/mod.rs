@@ -3,6 +3,9 @@
 //! It has the link of each change to the version that it replaced, so that following a chain reads no log record. All of
 //! this is in `log` too, so whatever is missing here costs only time. The writer adds its changes. Those from before the
 //! store was opened are loaded when a client first reads at such a revision.
+//!
+//! Reading a key that has changed since the requested revision takes one lookup in `log`, or up to nine if its links aren't
+//! in memory. Old versions themselves aren't cached, because that could double a member's memory use.
 
 mod load;
 
