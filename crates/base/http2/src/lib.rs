@@ -38,10 +38,11 @@
 //!
 //! # Why not hyper and h2
 //!
-//! There, every call has a task, a channel and several body objects, and its headers are decoded each time. That costs
-//! several times as much as reading a key, and can't be configured away. Here, a header block that is identical to an
-//! earlier one isn't decoded again. Any `:authority` is accepted, as in etcd, because etcdctl 3.4 and etcd's 3.5.0 client
-//! send invalid ones. HTTP/1 is rare and needs WebSockets, so it stays with hyper, and calls between members use tonic.
+//! In those libraries, every call has a task, a channel and several body objects, and its headers are decoded each time.
+//! That costs several times as much as reading a key, and can't be configured away. Here, a header block that is identical
+//! to an earlier one isn't decoded again. Any `:authority` is accepted, as in etcd, because etcdctl 3.4 and etcd's 3.5.0
+//! client send invalid ones. HTTP/1 is rare and needs WebSockets, so it stays with hyper, and calls between members use
+//! tonic.
 //!
 //! The cost is that we have to defend against HTTP/2 attacks ourselves. `connection/tests/attacks.rs` has a test for each
 //! known attack.

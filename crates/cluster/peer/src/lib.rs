@@ -50,9 +50,10 @@
 //!
 //! ## Timeouts
 //!
-//! Timeouts for connections and requests are derived from the election timeout. Fetching a peer's version or member list
-//! may take one election timeout, but at least 1 s and 2 s respectively. A silent connection is always closed after 5 s, as
-//! in etcd, and every 256 KiB of a large batch counts as activity.
+//! Timeouts for connections and requests, like those for leadership transfers and lagging members, are derived from the
+//! election timeout. Fetching a peer's version or member list may take one election timeout, but at least 1 s and 2 s
+//! respectively. A silent connection is always closed after 5 s, as in etcd, and every 256 KiB of a large batch counts as
+//! activity.
 
 mod calls;
 mod checksum;

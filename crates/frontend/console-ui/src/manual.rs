@@ -95,6 +95,6 @@ mod tests {
         let text = |name| String::from_utf8(find(name).unwrap().content.into_owned()).unwrap();
         assert!(text("tutorials/locks.md").contains("href=\"code/go/lock/main.go\""));
         assert!(text("tutorials/code/go/lock/main.go").contains("func main()"));
-        assert!(text("GLOSSARY.md").contains("(docs/development/terms.md in the source tree)"));
+        assert!(text("reliability.md").contains("(docs/development/testing.md in the source tree)"));
     }
 }

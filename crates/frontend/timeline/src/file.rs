@@ -2,6 +2,8 @@
 //! CRC-32C (4) and the encoded `ClusterEvent`. Integers are big endian.
 //!
 //! The description of an event about a rejected client follows in a field of its own, which earlier versions skip.
+//!
+//! The header is `QRTEVNT1`, and that field has the number 100.
 
 use crate::events::Events;
 use crate::rejections::{REDACTED, names_client};

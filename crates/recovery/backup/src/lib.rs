@@ -6,7 +6,8 @@
 //! read twice; this needs neither a temporary file nor memory for the whole backup. The reader validates everything,
 //! because a backup or any other bbolt file may be corrupt.
 //!
-//! A temporary file would slow down the log's syncs, and would fail on a full disk, which is when you need a backup most.
+//! Writing the backup to a temporary file first would slow down the log's syncs, and would fail on a full disk, which is
+//! when you need a backup most.
 //!
 //! # Format
 //!

@@ -5,7 +5,7 @@
 //! etcd and to Quorate up to 0.5 it is a read whose conditions are false, and [`crate::probes`] has to take over. Unlike a
 //! method of its own, this also passes through any proxy, which adds its namespace to the keys.
 //!
-//! A real transaction whose condition is false would predict errors exactly too, but it fills the log and can raise
+//! A real transaction whose condition is false would also predict errors exactly, but it would fill the log and could raise
 //! NOSPACE.
 
 use crate::batch::{Write, transaction};

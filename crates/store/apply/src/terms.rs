@@ -3,8 +3,8 @@
 //!
 //! The row is `terms` in the `meta` column family. For each of the last 128 terms, it has the term, its first and last
 //! index, and the index of its first command or 0 (8 bytes each), then the checksum of that command (4), and whether the
-//! first index begins the term (1). Once the last term has a command, it reaches to the applied index. A rollback to etcd
-//! discards the row.
+//! first index begins the term (1). Integers are big-endian. Once the last term has a command, it reaches to the applied
+//! index. A rollback to etcd discards the row.
 
 use crate::{ConsistentIndex, Error};
 use bytes::Bytes;

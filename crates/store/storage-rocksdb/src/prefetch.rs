@@ -3,8 +3,8 @@
 //! RocksDB reads one block after the other, but a disk serves many reads at once. Blocks in the page cache are cheaper to
 //! read without other threads, unless there are many, so the kernel's count of a thread's disk reads decides.
 //!
-//! This applies to gets, and to the previous versions that a group of entries needs. For a store that fits in memory, it
-//! costs one system call per group.
+//! Parallel reads are used for gets, and for the previous versions that a group of entries needs. For a store that fits in
+//! memory, the check costs one system call per group.
 
 use crate::db::OwnedSnapshot;
 use bytes::Bytes;

@@ -5,6 +5,8 @@
 //! libraries, TLS or authentication, and supports neither of the last two.
 //!
 //! Uses the messages of the API, and no other code of Quorate.
+//!
+//! README.md says how to measure, and how to read the results.
 
 mod client;
 mod clock;

@@ -4,6 +4,8 @@
 //! build will do. The [`clients`] record their calls in a [`history::History`], which also knows the faults.
 //!
 //! The command [`twin`] compares this build with etcd and with the last release instead, and [`memory`] tries to exhaust it.
+//!
+//! README.md says how to run each of them, and lists their faults and checks.
 
 mod checks;
 mod clients;

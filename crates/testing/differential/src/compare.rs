@@ -60,7 +60,7 @@ pub(crate) fn outcomes(ours: &[Outcome], theirs: &[Outcome]) -> Option<usize> {
 /// Returns whether the outcomes differ only in a hash that a compaction stored on one of the servers. After a
 /// compaction to revision 0, etcd stores the hash under that number and returns it as the newest ever after. It also
 /// stores the hash of a compaction to the revision that deleted the last keys. Quorate stores neither. Each server
-/// keeps ten hashes. See docs/development/etcd-tests.md.
+/// keeps ten hashes. See this crate's README.md.
 fn is_stored_hash_difference(ours: &Outcome, theirs: &Outcome) -> bool {
     match (ours, theirs) {
         (Outcome::Response(ours), Outcome::Response(theirs)) => {

@@ -1,6 +1,8 @@
 //! Differential testing: plays the same random history to two servers, compares every response, and reduces a
 //! difference to a short script. Uses the servers as binaries and their API as descriptors. No response is expected in
 //! advance; both only have to be equal.
+//!
+//! README.md says how to run it, and lists the allowed differences.
 
 mod catalog;
 mod compare;

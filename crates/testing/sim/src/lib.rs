@@ -7,6 +7,8 @@
 //! on-disk storage engines (the store is in memory), and the transfer of snapshot files.
 //!
 //! The same seed gives the same run, event for event. A violation is reported with the events that led to it.
+//!
+//! README.md says how to run the simulator, and lists its faults and checks.
 
 mod call;
 mod clients;

@@ -4,6 +4,19 @@
 //! [`certificates`] generates [`Case`]s. Their probes use a TLS implementation that checks nothing, so each result is the
 //! decision of the program under test. [`settings`] generates YAML files, flags, variables and URLs.
 //! [`wire`] compares running servers, with the raw bytes of unusual clients.
+//!
+//! | Test | Input to both programs | What is compared |
+//! | --- | --- | --- |
+//! | `cargo test -p start-diff settings` | YAML files, flags, environment variables and URLs | Whether the servers start, and their IDs, limits, addresses and logs. `quorate check` must predict each result |
+//! | `cargo test -p start-diff certificates` | Certificates, keys and CAs | Which connections succeed. Given a flaw that it tolerates, Quorate must behave as etcd does without that flaw |
+//! | `cargo test -p start-diff wire` | Raw ClientHellos and HTTP/1, JSON, HTTP/2 and WebSocket frames, sent to a member and a gRPC proxy | Whether the request succeeds, and what it returns. If etcd is older than 3.7, only Quorate has to produce the expected result |
+//!
+//! Set `ETCD_BIN` to the etcd binary, and `QUORATE_SEEDS=0..60` to add random combinations. docs/compatibility.md lists the
+//! allowed differences, and `settings/variations.rs` lists the inputs that only Quorate accepts.
+//!
+//! The differences in the wire protocols are deliberate. Most come from the TLS and HTTP libraries, or from limits on
+//! memory, and involve input that real clients don't send. `%2F` isn't a path separator because that would bypass a reverse
+//! proxy's rules, and an invalid request closes a JSON stream because etcd would silently ignore all later requests.
 
 pub mod certificates;
 mod member;

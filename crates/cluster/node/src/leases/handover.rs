@@ -5,7 +5,7 @@
 //! and would then expire a renewed lease early.
 //!
 //! The file is `member/lease-times`. It has the applied index, the term, pairs of lease ID and milliseconds (8 bytes each),
-//! and a CRC-32C. It is ignored if it is corrupt or the index doesn't match.
+//! and a CRC-32C, all big-endian. It is ignored if it is corrupt or the index doesn't match.
 
 use crate::state::inner::NodeInner;
 use crate::state::shared::Shared;

@@ -1,5 +1,7 @@
 //! The decisions of a start, without I/O: one function from the facts to the next step.
 //!
+//! Some of these decisions need explaining:
+//!
 //! - **A member without data listens first.** The first member of a grown cluster knows no other addresses, but the others
 //!   call it every 0.4 seconds. This adds 0.7 seconds to every first start. The member saves the addresses that it learns,
 //!   because the calls stop once the operator removes it.

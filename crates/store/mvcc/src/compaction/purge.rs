@@ -5,7 +5,7 @@
 //! durable too, and until no view from before these steps exists.
 //!
 //! `log` is written in order, so RocksDB can move its files down a level without merging them. Writing tombstones for
-//! compacted versions would prevent that, because each new file would overlap all the others. A purge instead works like a
+//! compacted versions would prevent that, because each new file would overlap all the others. A purge works more like a
 //! tracing garbage collector: it collects the records that `current` and the recent history refer to, and filters files
 //! until at most about a third of `log` is obsolete.
 //!

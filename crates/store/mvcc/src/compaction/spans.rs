@@ -5,7 +5,7 @@
 //! within one directory for as long as it can, and begins with the directory that has the most spans.
 //!
 //! A stored span has its newest revision (8 bytes), followed by its first and last key. Each key follows its length (2
-//! bytes), and is cut at 512 bytes. An empty last key equals the first.
+//! bytes), and is cut at 512 bytes. An empty last key equals the first. Integers are big-endian.
 
 use super::deletions::corrupt;
 use crate::Result;

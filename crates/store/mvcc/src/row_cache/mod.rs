@@ -4,6 +4,8 @@
 //! evicts the highest ones, and copies their values back into `current`. Rows with and without their value are valid at
 //! any time: a crash or another size of the cache changes only the speed of reads.
 //!
+//! The design rests on these choices:
+//!
 //! - The cache covers one contiguous range of keys rather than the most popular ones, because a scan has to know that no
 //!   key is missing.
 //! - A lookup is a chain of CPU cache misses, so the apply thread decodes up to 16 entries ahead and prefetches all of

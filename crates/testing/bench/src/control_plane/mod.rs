@@ -1,6 +1,6 @@
 //! The load of a Kubernetes control plane with a given number of nodes, at a fixed rate.
 //!
-//! `docs/development/performance.md` describes the request mix and the verdict.
+//! This crate's README.md describes the request mix and the verdict.
 
 mod api_server;
 mod driver;

@@ -1,4 +1,15 @@
-//! Log lines, files and outputs on which the scripts around etcd depend. `docs/kubernetes.md` says who reads which.
+//! Log lines, files and outputs on which the scripts around etcd depend.
+//!
+//! Judging by their source code, these programs depend on them:
+//!
+//! | Program | Depends on |
+//! | --- | --- |
+//! | Bitnami's image | Three log lines after a restart, and the output of `member list`, `member add` and `auth status` |
+//! | kubeadm | `/livez` and `/readyz` |
+//! | kubespray, OpenShift | The `member` directory. kubespray also reads the output of `etcd --version` |
+//! | Talos | Whether the data directory is empty |
+//! | k0s | The `member/snap/db` file, as a sign that the member has joined |
+//! | RKE2 | The `member/wal` directory, and its own files in the data directory |
 
 use e2e_tests::{Member, Setup, binary, eventually, get};
 use prerequisites::needs;
