@@ -16,10 +16,10 @@ use crate::{DeletedKeysBug, Kv, Result};
 use bytes::Bytes;
 use model::{KeyRange, Rejection, Revision, RevisionKey};
 use seeded_bugs::seeded_bug;
-use std::ops::ControlFlow;
-use storage::{ColumnFamily, Snapshot};
+use std::ops::{Bound, ControlFlow};
+use storage::{ColumnFamily, Cursor, Snapshot};
 
-/// Deleted keys in a row after which a scan tries to skip the rest. A new cursor costs more than a few rows.
+/// Deleted keys in a row after which a scan tries to skip the rest. A seek costs more than a few rows.
 pub(super) const DELETED_BEFORE_SKIP: u64 = 2;
 
 /// A state of the store: a snapshot, overlaid with the uncommitted changes.
@@ -132,10 +132,10 @@ impl<'a> Reader<'a> {
         mut visit: impl FnMut(&[u8], Option<VersionRef<'_>>) -> Result<ControlFlow<()>>,
     ) -> Result<bool> {
         let may_skip = revision >= self.revision;
-        let mut unread = bounds;
+        let (mut cursor, mut unread) = (self.snapshot.scan(ColumnFamily::Current, bounds)?, bounds);
         loop {
             let (mut deleted, mut rest) = (0u64, None);
-            let is_complete = self.visit_every_row(unread, order, revision, |key, found| {
+            let is_complete = self.visit_every_row(&mut *cursor, unread, order, revision, |key, found| {
                 if found.is_some() {
                     deleted = 0;
                     return visit(key, found);
@@ -154,21 +154,26 @@ impl<'a> Reader<'a> {
                 Some(rest) if is_empty(rest) => return Ok(true),
                 Some(rest) => unread = rest,
             }
+            match (order, unread.0) {
+                (Order::Ascending, Bound::Included(next)) => cursor.seek(next)?,
+                // A cursor seeks only forward.
+                _ => cursor = self.snapshot.scan(ColumnFamily::Current, unread)?,
+            }
         }
     }
 
     fn visit_every_row(
         &self,
+        cursor: &mut dyn Cursor,
         bounds: Bounds<'_>,
         order: Order,
         revision: Revision,
         mut visit: impl FnMut(&[u8], Option<VersionRef<'_>>) -> Result<ControlFlow<()>>,
     ) -> Result<bool> {
         let mut resolver = VersionResolver::new(self, bounds, order, revision);
-        let mut cursor = self.snapshot.scan(ColumnFamily::Current, bounds)?;
         let mut uncommitted = OverlayIter::new(self.overlay, bounds, order);
         loop {
-            let row = order.advance(&mut *cursor)?;
+            let row = order.advance(cursor)?;
             while let Some((key, versions)) = uncommitted.next_before(row.map(|(key, _)| key)) {
                 if resolver.visit(key, Some(versions), None, &mut visit)?.is_break() {
                     return Ok(false);
