@@ -1,8 +1,9 @@
 //! Lets the lease renewals of many clients share one request to the leader, which costs more than the renewals in it.
 //!
-//! A follower combines the periodic renewals of all its clients into one request, at most four times per heartbeat
-//! interval. A client's first renewal, and renewals in quick succession, are forwarded immediately. An expired lease can
-//! hold up a batch, so after a quarter of an election timeout, each client's renewal is retried on its own.
+//! A follower combines the periodic renewals of all its clients into one request, at most twice per heartbeat interval.
+//! All other renewals are urgent: a client's first one, those in quick succession, and those close to the deadline. A lone
+//! one is forwarded immediately, and concurrent ones only wait for the answer to the previous request. An expired lease
+//! can hold up a batch, so after a quarter of an election timeout, each client's renewal is also sent on its own.
 
 use model::LeaseId;
 use parking_lot::Mutex;

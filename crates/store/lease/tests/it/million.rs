@@ -106,7 +106,10 @@ fn renewed_leases_cause_few_wakeups() {
     lessor.promote(Duration::ZERO, Duration::ZERO);
     let (mut wakeup, mut wakeups) = (Duration::ZERO, 0);
     for millisecond in 0..60_000 {
-        let (now, id) = (Duration::from_millis(millisecond), LeaseId(1 + millisecond as i64 % 3000));
+        let (now, id) = (
+            Duration::from_millis(millisecond),
+            LeaseId(1 + millisecond as i64 % 3000),
+        );
         if millisecond < 3000 {
             lessor.grant(id, 10).unwrap();
         }
