@@ -5,9 +5,9 @@
 //! Doubling the count therefore adds the instructions of exactly that many operations. tests/it compares the results
 //! with ceilings.txt.
 //!
-//! The operations are a put, a compare-and-swap, a get, a range, an event and a log entry. Each ceiling is about 10% above
-//! its count. The test also fails if a count is far below its ceiling, because the improvement could otherwise be lost
-//! without anyone noticing. `QUORATE_RECORD_COSTS=1 cargo test -p instruction-counts` records new ceilings.
+//! Run it without arguments for a list of the operations. Each ceiling is about 10% above its count. The test also fails
+//! if a count is far below its ceiling, because the improvement could otherwise be lost without anyone noticing.
+//! `QUORATE_RECORD_COSTS=1 cargo test -p instruction-counts` records new ceilings.
 //!
 //! The count covers decoding, validation, the log entry, the state machine, MVCC, the watch hub and encoding, in the test
 //! profile. It doesn't cover RocksDB, HTTP/2, Raft, threads, the kernel or cache misses.
