@@ -28,7 +28,7 @@ settings:
   # quota-backend-bytes: 8589934592
 
 auth:
-  # Turned on while the cluster is founded. To turn it on later, see README.md. Protects only the client port, so set
+  # Turned on when the cluster is created. To turn it on later, see docs/helm.md. Protects only the client port, so set
   # tls.peer.enabled too.
   enabled: false
   # Generated if empty. Tools that render the chart without access to the cluster, such as Argo CD, would generate a new
@@ -66,7 +66,7 @@ persistence:
   whenDeleted: Retain
   whenScaled: Retain
 
-# Founds the cluster from a snapshot that you copy into the first pod. See README.md.
+# Creates the cluster from a snapshot that you copy into the first pod. See docs/helm-recovery.md.
 restore:
   enabled: false
 

@@ -85,9 +85,9 @@ mod tests {
 
     #[test]
     fn a_merged_page_names_its_new_section() {
-        let page = String::from_utf8(find("discovery.md").unwrap().content.into_owned()).unwrap();
-        assert!(page.contains("has moved to <a href=\"membership.md#discovery\">"));
-        assert!(leads_somewhere("discovery.md#dns"));
+        let page = String::from_utf8(find("dev-cluster.md").unwrap().content.into_owned()).unwrap();
+        assert!(page.contains("has moved to <a href=\"quick-start.md#run-a-test-cluster\">"));
+        assert!(leads_somewhere("dev-cluster.md#take-a-lock"));
     }
 
     #[test]

@@ -10,7 +10,7 @@ const TTL = Number(process.env.FLEET_TTL);
 const IS_TUNED = process.env.FLEET_TUNED === "true";
 
 /**
- * Returns the settings that docs/connect.md recommends.
+ * Returns the settings that docs/client-settings.md recommends.
  * @param {string[]} hosts
  * @returns {Partial<import("etcd3").IOptions>}
  */

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# backup.md, up to the restore on start. The cluster begins without a backup.
+# The continuous backup, from its setup to its restores. The cluster begins without a backup.
 edit '/^backup:/,/encryption-key-file:/d' node1 node2 node3
 rm node?/etc/quorate/backup.key
 CLIENT_ENDPOINTS=$ETCDCTL_ENDPOINTS start_cluster
@@ -41,6 +41,7 @@ poll 'quorateutl backup verify'
 # Point-in-time recovery
 run 'quorateutl restore'
 run 'quorateutl snapshot status'
+printed REVISION
 
 # Restore one prefix
 run 'quorateutl backup restore-prefix'
@@ -70,5 +71,6 @@ fails quorateutl backup verify --from bucket --quick 2>/dev/null
 poll 'quoratectl put'
 await is_uploaded
 poll 'quorateutl backup list'
+printed "${VALUES[TIMELINE]}"
 run 'quorateutl backup choose'
 poll 'quorateutl backup verify'

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# backup.md, from the restore on start on.
+# "Restore on start" of rare-recoveries.md, and snapshots.md.
 
 # Restore on start
 edit '/^backup:/a\  restore-on-start: true' node1 node2 node3

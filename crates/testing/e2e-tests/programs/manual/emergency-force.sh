@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# emergency.md from the forced recovery on, and "Replace one member" of membership.md.
+# The forced recovery of emergency.md, "Replace one member" of membership.md, and the way back in rare-recoveries.md.
 start_cluster
 
 # Continue from one member. The clients have seen writes that the survivor lacks.

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# emergency.md, up to the restore of the whole cluster.
+# emergency.md up to the forced recovery, and restore.md.
 start_cluster
 
 # No quorum

@@ -156,7 +156,7 @@ done
 is_rejected old-shop 1 2 3 5
 check_clients
 
-# backup.md, continued
+# backup.md, continued, and snapshots.md
 # The quick restarts can have left writes without a time, and the warning about that is not on the page.
 for beginning in list verify verify; do
     take "quorateutl backup $beginning"
@@ -171,7 +171,7 @@ run /usr/local/bin/quorate-backup 10.0.0.1
 run "echo '0 */6" 10.0.0.1
 quorateutl snapshot status 10.0.0.1/backups/quorate/*.db
 
-# emergency.md. The machine of node2 has been reinstalled.
+# restore.md. The machine of node2 has been reinstalled.
 REVISION=$(quoratectl get shop/ -w json | grep -oP '"revision":\K[0-9]+')
 await eval "quorateutl backup list --from bucket -w json | grep -F '\"lastRevision\":$REVISION,'"
 if is_full; then

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC1090,SC1091 # the environments exist only while the test runs
 # shellcheck disable=SC2029 # the machines run the commands that the workstation has printed
-# production.md and tls.md, followed by a restore.
+# production.md, deploy.md, applications.md and tls.md, followed by a restore.
 for n in 1 2 3 4; do boot $n; done
 
 # Start the cluster. One machine was started with the package's settings by mistake.
@@ -40,6 +40,32 @@ fails get --insecure --cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY" https://10.0.0.
 get --output runbook http://10.0.0.1:2381/console/docs/monitoring.md
 grep -q etcdNoLeader runbook
 fails get --data '{"key":"AA=="}' http://10.0.0.1:2381/v3/kv/range
+
+# Deploy a service. Without systemd, the unit's command runs here, and its server is healthy while a file exists.
+take '[Unit]'
+UNIT=${COMMAND//$'\\\n'/}
+UNIT=${UNIT//\/etc\/shop/$SETUP/clients/shop}
+UNIT=${UNIT/\/usr\/local\/bin\/shop-web/python3 -m http.server --bind 127.0.0.1 --directory web 8080}
+mkdir web
+take 'systemctl enable'
+(
+    unset "${!ETCDCTL_@}"
+    export no_proxy=127.0.0.1
+    eval "$(sed -n 's/^Environment=/export /p; s,^ExecStart=/usr/bin/,exec ,p' <<<"$UNIT")"
+) >service.log 2>&1 &
+SERVICE=$!
+take 'quoratectl services'
+is_listed() { attempt && grep -q 10.0.1.1:8080 printed; }
+is_unlisted() { attempt && ! grep -q 10.0.1.1:8080 printed; }
+touch web/health
+await is_listed
+rm web/health
+await is_unlisted
+touch web/health
+await is_listed
+kill $SERVICE
+wait $SERVICE || true
+await is_unlisted
 
 # Add an application
 as root

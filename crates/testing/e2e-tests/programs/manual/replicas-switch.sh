@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# replicas.md, up to the switch.
+# replicas.md, and standby.md up to the switch.
 start_cluster
 
 # Add a replica

@@ -355,11 +355,19 @@ async fn the_commands_of_the_manual_work() {
     client.delete("/app/deleted", None).await.unwrap();
     wait_uploaded(destination.path(), put(&cluster, "/app/changed", "newer").await).await;
 
-    let page = include_str!("../../../../../docs/backup.md").replace("\\\n", "");
+    let pages = [
+        include_str!("../../../../../docs/backup.md"),
+        include_str!("../../../../../docs/restore.md"),
+        include_str!("../../../../../docs/undo.md"),
+        include_str!("../../../../../docs/backup-storage.md"),
+        include_str!("../../../../../docs/rare-recoveries.md"),
+    ];
+    let page = pages.concat().replace("\\\n", "");
+    // `quorateutl member` needs the machines of a cluster, which `manual.rs` has.
     let commands: Vec<&str> = page
         .lines()
         .map(str::trim)
-        .filter(|line| line.starts_with("quorateutl "))
+        .filter(|line| line.starts_with("quorateutl ") && !line.starts_with("quorateutl member "))
         .collect();
     assert!(commands.len() >= 8, "{commands:?}");
     for command in commands {
@@ -369,13 +377,7 @@ async fn the_commands_of_the_manual_work() {
             .replace(
                 "TIMELINE",
                 list(destination.path())[0]["timeline"].as_str().unwrap(),
-            )
-            .replace("/var/backups/quorate/backup.db", "latest.db")
-            .replace("/var/lib/quorate", "data");
-        if command.contains('$') {
-            // Part of the script for snapshots, with the same command as the restore of a member.
-            continue;
-        }
+            );
         let output = Command::new(binary("QUORATEUTL_BIN", "quorateutl"))
             .args(command.split_whitespace().skip(1))
             .env("ETCDCTL_ENDPOINTS", cluster.members[0].endpoint())

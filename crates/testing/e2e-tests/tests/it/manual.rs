@@ -114,9 +114,20 @@ fn outline(output: &str) -> Vec<String> {
 /// and what runs in its place, with `{}` for the command itself up to an ellipsis. `…` in a rule leaves the output
 /// unchecked.
 fn follow(name: &str, programs: &[PathBuf], replacements: &[(&str, &str)], rules: &[(&str, &str)]) {
+    follow_text(name, &text(&[name]), programs, replacements, rules);
+}
+
+/// Like [`follow`], for a text that is not exactly the page `name`.
+fn follow_text(
+    name: &str,
+    page: &str,
+    programs: &[PathBuf],
+    replacements: &[(&str, &str)],
+    rules: &[(&str, &str)],
+) {
     let work = install(programs);
     let root = work.path().to_str().unwrap();
-    let page = read(&format!("docs/{name}.md")).replace("/var/lib/", &format!("{root}/lib/"));
+    let page = page.replace("/var/lib/", &format!("{root}/lib/"));
     let mut steps = steps(&page.replace("/etc/quorate/", &format!("{root}/etc/quorate/")));
     for (begin, _) in rules {
         assert!(
@@ -153,6 +164,27 @@ fn follow(name: &str, programs: &[PathBuf], replacements: &[(&str, &str)], rules
             assert_eq!(outline(&printed), outline(shown), "{}\n{printed}", step.command);
         }
     }
+}
+
+#[prerequisites::needs(namespaces)]
+#[test]
+fn the_examples_in_the_readme_work() {
+    let readme = read("README.md");
+    let blocks = readme.split("```").filter(|block| block.starts_with("console\n"));
+    let examples: String = blocks.map(|block| format!("```{block}```\n")).collect();
+    let start = "```sh\neval \"$(scripts/cluster | grep '^ *export ')\"\n```\n";
+    follow_text(
+        "quick-start",
+        &format!("{start}{examples}"),
+        &[],
+        &[],
+        &[
+            ("quoratectl register", "{}"),
+            // On a busy machine, the member adds how far off the time can be.
+            ("quoratectl rollback", "{} | sed -E 's/ ±[0-9]+ s//; /^$/d'"),
+            ("quoratectl lock", "{}"),
+        ],
+    );
 }
 
 #[prerequisites::needs(namespaces)]
@@ -249,8 +281,9 @@ fn the_backup_tutorial_works() {
 fn the_page_on_migration_works() {
     let logged = "eventually grep -F \"$(sed 's/ 3[.].*//' <<<\"{}\")\" members.log";
     let restored = "--name m1 --data-dir bumped --initial-cluster $CLUSTER --initial-advertise-peer-urls http://10.0.0.1:2380";
-    follow(
+    follow_text(
         "migration",
+        &text(&["migration", "offline-migration"]),
         &["etcd", "etcdctl", "etcdutl"].map(|name| etcd_binary().with_file_name(name)),
         &[("//etcd1:", "//10.0.0.2:"), ("REVISION", "2")],
         &[
@@ -288,8 +321,8 @@ fn the_page_on_migration_works() {
     );
 }
 
-/// Returns the commands of a page with procedures. A command is a line with a prompt, a block of `sh` or `yaml`, or
-/// code after a colon at the end of a line. A block of `text` directly after another block is its output.
+/// Returns the commands of a page with procedures. A command is a line with a prompt, a block of `sh`, `yaml` or
+/// `ini`, or code after a colon at the end of a line. A block of `text` directly after another block is its output.
 fn procedure_steps(page: &str) -> Vec<Step> {
     let step = |command: &str| Step {
         command: command.trim_end().to_owned(),
@@ -311,7 +344,7 @@ fn procedure_steps(page: &str) -> Vec<Step> {
         let text = lines.collect::<Vec<_>>().join("\n");
         match language {
             "console" => found.extend(steps(&format!("```\n{text}```"))),
-            "sh" | "yaml" => found.push(step(&text)),
+            "sh" | "yaml" | "ini" => found.push(step(&text)),
             "text" if pair[0].trim().is_empty() => found.last_mut().unwrap().output = Some(text),
             "text" | "json" => {}
             _ => panic!("a block needs a known language: {text}"),
@@ -346,7 +379,7 @@ fn rehearse_with(names: &[&str], text: &str) {
     );
 }
 
-/// Returns a page, cut before each of these headings. Each part has a test, so that none takes long.
+/// Returns a page, cut before each of these headings.
 fn parts(name: &str, headings: &[&str]) -> Vec<String> {
     let mut parts = vec![read(&format!("docs/{name}.md"))];
     for heading in headings {
@@ -357,25 +390,28 @@ fn parts(name: &str, headings: &[&str]) -> Vec<String> {
     parts
 }
 
-fn emergency_page() -> Vec<String> {
-    parts(
-        "emergency",
-        &["Continue from one member", "Go back to the previous data"],
-    )
+/// Joins pages and sections, which are given as `page` or `page#Heading`. A section ends at the next `##` heading.
+fn text(names: &[&str]) -> String {
+    let part = |name: &&str| {
+        let Some((page, heading)) = name.split_once('#') else {
+            return read(&format!("docs/{name}.md"));
+        };
+        let rest = parts(page, &[heading]).swap_remove(1);
+        rest.split("\n## ").next().unwrap().to_owned()
+    };
+    names.iter().map(part).collect()
 }
 
-fn backup_page() -> Vec<String> {
-    parts("backup", &["Restore on start"])
-}
-
-fn replica_page() -> Vec<String> {
-    parts("replicas", &["Promote the standby"])
-}
-
-#[prerequisites::needs(namespaces, "openssl", "curl", "setpriv")]
+#[prerequisites::needs(namespaces, "openssl", "curl", "setpriv", "python3")]
 #[test]
 fn a_secure_cluster_is_set_up_renewed_and_restored_on_three_hosts() {
-    let pages = read("docs/production.md") + &read("docs/tls.md");
+    let setup = [
+        "production",
+        "deploy",
+        "applications",
+        "membership#Prepare a new machine",
+    ];
+    let pages = text(&setup) + &read("docs/tls.md");
     rehearse_with(
         &["common", "procedures", "hosts", "workstation", "production"],
         &pages,
@@ -394,49 +430,50 @@ fn the_installer_respects_what_the_operator_has_added() {
 #[test]
 fn the_procedures_work_one_after_the_other_on_three_hosts() {
     let is_full = std::env::var_os("QUORATE_FULL").is_some_and(|value| !value.is_empty());
-    let membership = if is_full {
-        "Add a member"
+    let rarer: &[&str] = if is_full {
+        &["membership#Add a member", "membership#Remove a member"]
     } else {
-        "Replace one member"
+        &[]
     };
+    let between = |page, first, next| parts(page, &[first, next]).swap_remove(1);
     let sections = [
-        ("upgrades", "1. Prepare", "Store formats"),
-        ("audit", "Enable audit logging", "Choose which requests to log"),
-        ("backup", "Continuous backup", "Encrypt the backup"),
-        ("replicas", "Add a replica", "Replication lag"),
-        ("membership", membership, "Automatic replacement"),
-        ("storage-engines", "Change the engine", "In containers"),
-        ("tls", "Renew a certificate", "Replace the CAs"),
-        ("backup", "Check the backup", "Point-in-time recovery"),
-        ("backup", "Scheduled snapshots", "Copy a data directory"),
-        (
-            "emergency",
-            "Restore the whole cluster",
-            "Continue from one member",
-        ),
+        text(&["upgrades", "audit", "backup#Continuous backup", "replicas"]),
+        text(rarer),
+        text(&["membership#Replace one member"]),
+        between("storage-engines", "Change the engine", "In containers"),
+        between("tls", "Renew a certificate", "Replace the CAs"),
+        text(&[
+            "backup#Check the backup",
+            "snapshots",
+            "restore#Restore the members",
+        ]),
     ];
-    let text = sections.map(|(page, first, next)| parts(page, &[first, next]).swap_remove(1));
     rehearse_with(
         &["common", "procedures", "hosts", "workstation", "operations"],
-        &text.concat(),
+        &sections.concat(),
     );
 }
 
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn a_lost_quorum_returns_and_a_lost_cluster_is_restored() {
-    rehearse("emergency-restore", &emergency_page()[0]);
+    let outages = parts("emergency", &["Continue from one member"]).swap_remove(0);
+    rehearse(
+        "emergency-restore",
+        &(outages + &text(&["restore#Restore the members"])),
+    );
 }
 
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn a_member_is_forced_and_replaced_and_the_force_is_undone() {
-    let emergency = emergency_page();
-    let membership = parts("membership", &["Replace one member", "Automatic replacement"]);
-    rehearse(
-        "emergency-force",
-        &format!("{}{}{}", emergency[1], membership[1], emergency[2]),
-    );
+    let sections = [
+        "emergency#Continue from one member",
+        "membership#Replace one member",
+        "rare-recoveries#Go back to the previous data",
+        "rare-recoveries#Raise the revision",
+    ];
+    rehearse("emergency-force", &text(&sections));
 }
 
 #[prerequisites::needs(namespaces, "openssl")]
@@ -445,28 +482,50 @@ fn a_split_brain_is_ended() {
     rehearse("emergency-split-brain", &read("docs/split-brain.md"));
 }
 
+#[prerequisites::needs(namespaces)]
+#[test]
+fn a_full_store_accepts_writes_again() {
+    rehearse_with(&["common", "procedures", "full-store"], &text(&["full-store"]));
+}
+
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn a_continuous_backup_is_set_up_checked_and_restored() {
-    rehearse("backup-continuous", &backup_page()[0]);
+    let sections = [
+        "backup#Continuous backup",
+        "backup-storage#Encrypt the backup",
+        "backup#Check the backup",
+        "restore#Point-in-time recovery",
+        "undo#Restore one prefix",
+        "backup-storage#Delete old backups",
+        "rare-recoveries#Choose a timeline",
+    ];
+    rehearse("backup-continuous", &text(&sections));
 }
 
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn restore_on_start_and_the_script_for_snapshots_work() {
-    rehearse("backup-others", &backup_page()[1]);
+    rehearse(
+        "backup-others",
+        &text(&["rare-recoveries#Restore on start", "snapshots"]),
+    );
 }
 
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn replicas_are_added_and_the_sites_are_switched() {
-    rehearse("replicas-switch", &replica_page()[0]);
+    let switch = parts("standby", &["Promote the standby"]).swap_remove(0);
+    rehearse("replicas-switch", &(text(&["replicas"]) + &switch));
 }
 
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn the_standby_is_promoted_and_the_old_site_returns() {
-    rehearse("replicas-promotion", &replica_page()[1]);
+    rehearse(
+        "replicas-promotion",
+        &parts("standby", &["Promote the standby"])[1],
+    );
 }
 
 #[prerequisites::needs(namespaces, "openssl")]

@@ -8,7 +8,7 @@ use quorate_client::Client;
 #[derive(serde::Deserialize, Default)]
 #[serde(default)]
 struct Shop {
-    colour: String,
+    color: String,
     workers: u32,
 }
 
@@ -21,7 +21,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             let mut updates = client.config::<Shop>("config/shop/").await?.updates();
             while let Some(settings) = updates.next().await {
                 match settings {
-                    Ok(shop) => println!("colour {:?}, {} workers", shop.colour, shop.workers),
+                    Ok(shop) => println!("color {:?}, {} workers", shop.color, shop.workers),
                     Err(error) => eprintln!("keeping the old settings: {error}"),
                 }
             }
