@@ -25,9 +25,9 @@ pub enum Error {
     /// Data that had been durable has changed. Nothing was written. The member must be rebuilt from its peers or a
     /// backup: truncating the log here would lose entries that it has acknowledged.
     #[error(
-        "WAL is corrupt: {file} at offset {offset}: {reason}. Nothing was changed. Remove this member from the cluster, \
-         add it as a new one with an empty data directory, and check the disk; if there is no other member, restore it \
-         from a backup"
+        "WAL is corrupt: {file} at offset {offset}: {reason}. Nothing was changed. Check the disk. If the member \
+         doesn't repair itself, keep its files and rebuild this member from the others; if there is no other member, \
+         restore it from a backup"
     )]
     Corrupt {
         /// File name within the directory of the log.

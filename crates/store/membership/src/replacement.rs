@@ -94,13 +94,19 @@ pub enum WaitReason {
     UrlInUse(MemberId),
     #[error("too few voters are healthy for a safe change")]
     TooFewHealthy,
-    #[error("another replacement is in progress: learner {0} does not vote yet")]
+    #[error(
+        "another replacement is in progress: learner {0} does not vote yet; if you added it by hand, promote or remove it"
+    )]
     InProgress(MemberId),
-    #[error("the cluster has as many learners as --max-learners allows")]
+    #[error(
+        "the cluster has as many learners as --max-learners allows; raise it on every member, or remove a learner"
+    )]
     TooManyLearners,
     #[error("the learner has not caught up with the leader")]
     CatchingUp,
-    #[error("the cluster has enough voters, and none has been absent for --replace-after")]
+    #[error(
+        "the cluster has enough voters, and none has been absent for --replace-after; this member stands by as a spare"
+    )]
     Standby,
     #[error("the learner is not a member of the cluster")]
     NotMember,

@@ -325,9 +325,9 @@ impl peer::Requests for PeerRequestHandler {
     async fn join(&self, request: JoinRequest) -> JoinResponse {
         match (self.get(), &self.joins) {
             (Some(node), Some(joins)) => joins.handle(&node, request).await,
-            (Some(node), None) if node.is_leader() => {
-                JoinResponse::Wait("the leader runs without --target-voters".to_owned())
-            }
+            (Some(node), None) if node.is_leader() => JoinResponse::Wait(
+                "the leader runs without --target-voters; set it on every member".to_owned(),
+            ),
             _ => JoinResponse::NotLeader,
         }
     }

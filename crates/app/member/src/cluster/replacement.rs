@@ -48,11 +48,16 @@ impl JoinHandler {
             _ if !node.is_leader() => return JoinResponse::NotLeader,
             JoinRequest::Promote(id) => self.replacer.promote(MemberId(id)).await,
             JoinRequest::Admit { token, .. } if token != self.token => {
-                return wait("the leader has another --initial-cluster-token");
+                return wait(
+                    "the leader has another --initial-cluster-token; check that the addresses belong to the right cluster",
+                );
             }
             JoinRequest::Admit { peer_urls, nonce, .. } => {
                 if tokio::time::timeout(VERIFY_TIMEOUT, self.serves(&peer_urls, nonce)).await != Ok(true) {
-                    return wait("the leader cannot reach this process at its --initial-advertise-peer-urls");
+                    return wait(
+                        "the leader cannot reach this process at its --initial-advertise-peer-urls; check those URLs, \
+                         the firewall and the peer certificates",
+                    );
                 }
                 self.replacer.admit(&peer_urls).await
             }
@@ -118,7 +123,7 @@ pub async fn ask_leader<'a>(
             Ok(JoinResponse::NotLeader) | Err(_) => {}
         }
     }
-    Err("no leader that runs Quorate is reachable".to_owned())
+    Err("no leader that runs Quorate is reachable; restore the quorum, or transfer leadership from etcd to a Quorate member".to_owned())
 }
 
 /// Pauses between attempts, and logs the reason whenever it changes.

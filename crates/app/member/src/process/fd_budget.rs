@@ -41,7 +41,8 @@ impl FdBudget {
             current.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX)) / members;
         ensure!(
             limit >= MEMBER_MIN,
-            "the limit of open files is too low: {limit} per member; raise it to at least {} (ulimit -n)",
+            "the limit of open files is too low: {limit} per member; raise it to at least {} (ulimit -n, or \
+             LimitNOFILE in a systemd unit)",
             MEMBER_MIN * members
         );
         Ok(FdBudget::of(limit))

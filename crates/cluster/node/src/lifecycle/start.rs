@@ -176,7 +176,7 @@ impl RaftLog {
     ) -> Result<RaftLog> {
         if raft_engine::is_uninitialized(&self.recovered) {
             return Err(Error::Fault(
-                "--force-new-cluster needs a data directory with data".to_owned(),
+                "--force-new-cluster needs a data directory with data; mount the data volume, or remove the flag".to_owned(),
             ));
         }
         let promotion = startup::Promotion::load(&options.data_dir).map_err(fault("promotion"))?;

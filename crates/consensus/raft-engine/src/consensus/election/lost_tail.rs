@@ -178,7 +178,8 @@ impl LostTail {
             tracing::error!(
                 commit,
                 last_index,
-                "leader's commit index is beyond the end of the local log; was the log truncated or replaced?"
+                "leader's commit index is beyond the end of the local log; was the log truncated or replaced? \
+                 A leader that runs etcd doesn't resend entries, so in that case transfer leadership to another member"
             );
         }
         self.loss.take_if(|loss| loss.last <= raft.last_entry());
