@@ -61,7 +61,7 @@ pub fn serve(args: &[OsString], documented: fn() -> Command, pages: &[Page]) -> 
     }
 }
 
-/// Returns the documented form of a grammar. Hidden commands are left out.
+/// Returns the documented form of a grammar. A hidden command has its own help and manual page, but its parent doesn't list it.
 pub fn document(grammar: &Command, pages: &[Page]) -> Command {
     let program = grammar.get_name();
     let footer = match grammar.get_arguments().any(Arg::is_hide_set) {
@@ -75,8 +75,7 @@ fn describe(grammar: &Command, program: &str, footer: &str, path: &str, pages: &
     let flags = grammar.get_arguments().filter(|arg| !arg.is_positional());
     let page = pages.iter().find(|page| page.path == path);
     let (args, examples) = page.map_or((&[][..], &[][..]), |page| (page.args, page.examples));
-    let subcommands = grammar.get_subcommands().filter(|sub| !sub.is_hide_set());
-    let subcommands = subcommands.map(|sub| {
+    let subcommands = grammar.get_subcommands().map(|sub| {
         let path = format!("{path} {}", sub.get_name());
         describe(sub, program, footer, path.trim_start(), pages)
     });
@@ -84,6 +83,7 @@ fn describe(grammar: &Command, program: &str, footer: &str, path: &str, pages: &
     after += footer;
     let command = Command::new(grammar.get_name().to_owned())
         .about(grammar.get_about().cloned().unwrap_or_default())
+        .hide(grammar.is_hide_set())
         .subcommand_required(grammar.has_subcommands())
         // Without a limit, each flag and its description stay on one line.
         .term_width(0)

@@ -31,10 +31,10 @@ pub struct PointInTime {
     pub source: Source,
     #[command(flatten)]
     pub point: Point,
-    /// Write an etcd-compatible snapshot file instead of a data directory
+    /// Snapshot file to write. Without this flag, the command creates a data directory that can reuse revisions, so prefer member restore
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub output: Option<PathBuf>,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Flags for creating a data directory instead")]
     pub member: NewMember,
 }
 

@@ -49,7 +49,7 @@ pub enum Command {
     // This abbreviation is older than `split-brain`.
     #[command(subcommand, infer_subcommands = true, alias = "s")]
     Snapshot(Snapshot),
-    /// Write a point of a continuous backup to a snapshot file. To restore a cluster, use member restore
+    /// With --output, write a point of a continuous backup to a snapshot file
     Restore(PointInTime),
     /// List, verify and maintain continuous backups
     #[command(subcommand, infer_subcommands = true)]
@@ -59,11 +59,12 @@ pub enum Command {
     Member(crate::member::cli::Member),
     /// Change the etcd version that a data directory is marked with
     // This abbreviation is older than `member`.
-    #[command(alias = "m")]
+    #[command(alias = "m", hide = true)]
     Migrate(Migrate),
     /// Go back to etcd: rewrite a stopped member's data in etcd's format
     Revert(Revert),
-    /// Go back to an older Quorate: prepare a stopped member's data for it
+    /// Convert a stopped member's data for a Quorate version older than 0.1.3. Later versions don't need this
+    #[command(hide = true)]
     Downgrade(Downgrade),
     /// Move a stopped member's data to a different storage engine
     Convert(Convert),
@@ -116,7 +117,7 @@ pub struct HashKv {
 pub enum Snapshot {
     /// Create a data directory from a snapshot. This can reuse revisions, so prefer member restore
     Restore(Restore),
-    /// Check a snapshot and print its size and revision
+    /// Verify a snapshot's checksum, and print its size and revision
     Status(Status),
 }
 
@@ -253,14 +254,8 @@ const GROUPS: &[Group] = &[
         "Backups and disaster recovery:",
         &["member", "backup", "restore", "split-brain"],
     ),
-    (
-        "Offline maintenance:",
-        &["revert", "downgrade", "convert", "passwd"],
-    ),
-    (
-        "Compatibility with etcdutl:",
-        &["snapshot", "defrag", "hashkv", "migrate"],
-    ),
+    ("Offline maintenance:", &["revert", "convert", "passwd"]),
+    ("Compatibility with etcdutl:", &["snapshot", "defrag", "hashkv"]),
     ("Tools:", &["completion", "version"]),
 ];
 
@@ -307,7 +302,7 @@ const PAGES: &[Page] = &[
         path: "downgrade",
         args: &[],
         examples: &[(
-            "Prepare to roll back an upgrade",
+            "Prepare to roll back to version 0.1.2",
             "quorateutl downgrade --data-dir=/var/lib/quorate",
         )],
     },

@@ -23,7 +23,7 @@ pub const GROUPS: &[Group] = &[
     ),
     (
         "Exploration:",
-        &["console", "ui", "tree", "du", "search", "history", "diff"],
+        &["console", "tree", "du", "search", "history", "diff"],
     ),
     ("Undo, export and import:", &["rollback", "export", "import"]),
     (
@@ -42,7 +42,6 @@ pub const GROUPS: &[Group] = &[
             "alarm",
             "defrag",
             "snapshot",
-            "downgrade",
         ],
     ),
     ("Authentication:", &["auth", "user", "role"]),
@@ -176,14 +175,15 @@ mod tests {
     }
 
     #[test]
-    fn every_command_is_in_one_group() {
+    fn every_command_is_in_one_group_or_hidden() {
         let grammar = Cli::command();
         let mut grouped: Vec<&str> = GROUPS
             .iter()
             .flat_map(|(_, commands)| *commands)
             .copied()
             .collect();
-        let mut commands: Vec<&str> = grammar.get_subcommands().map(clap::Command::get_name).collect();
+        let listed = grammar.get_subcommands().filter(|command| !command.is_hide_set());
+        let mut commands: Vec<&str> = listed.map(clap::Command::get_name).collect();
         grouped.sort();
         commands.sort();
         assert_eq!(grouped, commands);

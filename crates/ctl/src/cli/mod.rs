@@ -84,8 +84,8 @@ pub(crate) enum Command {
     /// Save a backup of the store
     #[command(subcommand, infer_subcommands = true, alias = "s")]
     Snapshot(snapshot::Command),
-    /// Prepare the cluster for a downgrade
-    #[command(subcommand, infer_subcommands = true)]
+    /// Prepare the cluster for a downgrade to the previous minor version of etcd
+    #[command(subcommand, infer_subcommands = true, hide = true)]
     Downgrade(downgrade::Command),
     /// Acquire a lock, optionally running a command while holding it
     #[command(aliases = ["lo", "loc"])]
@@ -136,6 +136,7 @@ pub(crate) enum Command {
     /// Serve the web console on this machine, with your certificates and login
     Console(web::Flags),
     /// Explore the cluster in a full-screen terminal UI
+    #[command(hide = true)]
     Ui(ui::Flags),
     /// Test the cluster's performance
     #[command(subcommand, infer_subcommands = true)]

@@ -267,8 +267,10 @@ fn commands_flags_and_formats_are_completed() {
     assert_eq!(complete("quoratectl mem"), "member");
     assert_eq!(
         complete("quoratectl lease "),
-        "grant revoke timetolive list keep-alive owners"
+        "grant revoke timetolive list keep-alive"
     );
+    // A hidden command is offered only when no other one matches.
+    assert_eq!(complete("quoratectl lease o"), "owners");
     assert_eq!(complete("quoratectl get --pre"), "--prefix");
     assert_eq!(complete("quoratectl get --endp"), "--endpoints");
     assert_eq!(complete("quoratectl get -w j"), "json");

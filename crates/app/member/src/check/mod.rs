@@ -33,7 +33,7 @@ Arguments:
   --pid PID    Check a running etcd or Quorate process instead, even one in a container
 
 Examples:
-  quorate check --config-file /etc/quorate/node.yaml
+  quorate check --config-file /etc/quorate/quorate.yaml
   sudo quorate check --pid \"$(pidof etcd)\"
 
 The exit status is 1 if a check fails. With --strict-config, a warning counts as a failure.

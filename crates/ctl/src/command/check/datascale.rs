@@ -22,10 +22,10 @@ pub struct Flags {
     /// Prefix for the test keys. It must not be in use
     #[arg(long, default_value = "/etcdctl-check-datascale/")]
     prefix: String,
-    /// Compact the event history afterwards
+    /// Compact the event history afterward
     #[arg(long)]
     auto_compact: bool,
-    /// Defragment the storage afterwards
+    /// Defragment the storage afterward
     #[arg(long)]
     auto_defrag: bool,
 }

@@ -45,6 +45,7 @@ pub enum Command {
     /// Write for 60 seconds and check throughput and latency
     Perf(perf::Flags),
     /// Write many keys and measure the server's memory usage
+    #[command(hide = true)]
     Datascale(datascale::Flags),
 }
 

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 /// Beginning of the error in the status of a member that takes writes beside another history.
 const SPLIT_BRAIN: &str = "split brain: ";
 const COMPARE_HISTORIES: &str = "Compare both sides with `quorateutl split-brain show --data-dir DIR` on the member's machine.\n\
-    See docs/emergency.md#two-histories-have-met";
+    See docs/split-brain.md#choose-a-side";
 
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[
@@ -67,7 +67,7 @@ pub struct Flags {
 
 #[derive(Subcommand, Debug)]
 enum Command {
-    /// Check whether members can commit a write
+    /// Check whether members can serve a linearizable read and have no alarms
     // Without the alias, `he` could also mean `help`, which etcdctl does not have here.
     #[command(alias = "he")]
     Health {

@@ -92,6 +92,7 @@ pub enum Command {
         once: bool,
     },
     /// Show who last renewed or granted each lease
+    #[command(hide = true)]
     Owners { args: Vec<String> },
 }
 

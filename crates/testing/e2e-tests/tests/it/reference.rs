@@ -23,6 +23,9 @@ const QUORATE: &str = "\
 Without a command, `quorate` runs a cluster member and takes the flags in the [settings reference](settings-reference.md). It also
 has the commands below, although a [minimal build](install.md#a-minimal-server) leaves out `dev` and the [proxies](proxies.md).";
 
+const UNLISTED: &str = "\
+The help doesn't list these commands, because they are rarely needed or overlap with others. They are still supported.";
+
 /// Lines of help that don't apply to a page.
 const TERMINAL_HINTS: &[&str] = &["Run 'quoratectl options'", "Defaults are in brackets"];
 
@@ -31,6 +34,10 @@ const TERMINAL_HINTS: &[&str] = &["Run 'quoratectl options'", "Defaults are in b
 fn the_quoratectl_reference_is_current() {
     let mut page = Page::new("quoratectl reference", QUORATECTL);
     page.add_tool("quoratectl", "quoratectl options");
+    page.add_unlisted(
+        "quoratectl",
+        &["ui", "lease owners", "check datascale", "downgrade"],
+    );
     page.check("quoratectl");
 }
 
@@ -38,6 +45,7 @@ fn the_quoratectl_reference_is_current() {
 fn the_quorateutl_reference_is_current() {
     let mut page = Page::new("quorateutl reference", QUORATEUTL);
     page.add_tool("quorateutl", "quorateutl --help");
+    page.add_unlisted("quorateutl", &["downgrade", "migrate"]);
     page.check("quorateutl");
 }
 
@@ -125,6 +133,26 @@ fn help(line: &str) -> Vec<Section> {
     sections
 }
 
+/// Returns the sorted names of a program's manual pages, such as `quoratectl-lease-grant`. Hidden commands have one too.
+fn manual_pages(program: &str) -> Vec<String> {
+    let dir = tempfile::tempdir().unwrap();
+    help(&format!("{program} man {}", dir.path().display()));
+    let files = std::fs::read_dir(dir.path()).unwrap();
+    let mut names: Vec<String> = files
+        .map(|file| {
+            file.unwrap()
+                .path()
+                .file_stem()
+                .unwrap()
+                .to_str()
+                .unwrap()
+                .to_owned()
+        })
+        .collect();
+    names.sort();
+    names
+}
+
 struct Page {
     blocks: Vec<String>,
     /// Listed once, rather than under every command.
@@ -160,6 +188,22 @@ impl Page {
                 self.add_command(&format!("{program} {name}"), 3);
             }
         }
+    }
+
+    /// Adds the commands that the help hides, and checks that no other command is missing.
+    fn add_unlisted(&mut self, program: &str, commands: &[&str]) {
+        self.blocks.push("## Unlisted commands".to_owned());
+        self.blocks.push(UNLISTED.to_owned());
+        for command in commands {
+            self.add_command(&format!("{program} {command}"), 3);
+        }
+        let headings = self.blocks.iter().filter(|block| block.starts_with("###"));
+        let mut documented: Vec<String> = headings
+            .map(|heading| heading.trim_start_matches(['#', ' ']).replace(' ', "-"))
+            .chain([program.to_owned()])
+            .collect();
+        documented.sort();
+        assert_eq!(documented, manual_pages(program));
     }
 
     fn add_index(&mut self, parent: &str, commands: &[Entry]) {
