@@ -111,7 +111,7 @@ impl Authorities {
         (clients.min(peers) < validity.now_secs + days * DAY_SECS).then(|| {
             format!(
                 "\nWarning: the CA expires on {}, and no certificate works after that. Before then, follow \"Replace the \
-                 CAs\" in tls.md.\n",
+                 CAs\" in certificate-authorities.md.\n",
                 time(clients.min(peers)).date()
             )
         })

@@ -131,14 +131,14 @@ impl Check<'_> {
 fn foreign(path: &Path) -> Failure {
     Failure::error(format!(
         "{} was not issued by this setup, and nothing was changed. Get new certificates from the CA that issued it, as \
-         \"Use your own CA\" in tls.md describes",
+         \"Use your own CA\" in certificate-authorities.md describes",
         path.display()
     ))
 }
 
 fn skipped_step(path: &Path, fault: &str) -> Failure {
     Failure::error(format!(
-        "{} {fault}, so connections would fail. Nothing was changed. Follow the steps of \"Replace the CAs\" in tls.md \
+        "{} {fault}, so connections would fail. Nothing was changed. Follow the steps of \"Replace the CAs\" in certificate-authorities.md \
          in their order",
         path.display()
     ))

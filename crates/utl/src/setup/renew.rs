@@ -110,14 +110,14 @@ fn limits(folder: &Folder, update: &Update<'_>, names: &[String]) -> String {
     if update.records.may_be_incomplete(&update.authorities) {
         text += &format!(
             "\nWarning: version 0.5 kept no record of certificates. Any that it renewed or replaced, or whose folder was \
-             deleted at that time, are NOT revoked. {}. Otherwise, follow \"Replace the CAs\" in tls.md.\n",
+             deleted at that time, are NOT revoked. {}. Otherwise, follow \"Replace the CAs\" in certificate-authorities.md.\n",
             how_to_record(folder)
         );
     }
     let mut revoked = names.iter().flat_map(|name| update.records.of(name));
     if revoked.any(|certificate| !authority::hosts(certificate).is_empty()) {
         text += "\nWarning: clients don't read the list. Whoever has a member's old key and can intercept their traffic can \
-                 pose as that member until the certificate expires. To prevent that, follow \"Replace the CAs\" in tls.md.\n";
+                 pose as that member until the certificate expires. To prevent that, follow \"Replace the CAs\" in certificate-authorities.md.\n";
     }
     text
 }

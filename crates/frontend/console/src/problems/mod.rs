@@ -235,7 +235,7 @@ fn missing(member: &MemberOverview, has_quorum: bool, found: &mut Found) {
     };
     let if_lost = match has_quorum {
         true => {
-            "If it is lost for good, replace it with `quoratectl member remove` and `member add`. See docs/emergency.md#replace-one-member"
+            "If it is lost for good, replace it with `quoratectl member remove` and `member add`. See docs/membership.md#replace-one-member"
         }
         false => "Members cannot be removed or added without a quorum.",
     };

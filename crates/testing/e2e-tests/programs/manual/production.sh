@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC1090,SC1091 # the environments exist only while the test runs
 # shellcheck disable=SC2029 # the machines run the commands that the workstation has printed
-# production.md, deploy.md, applications.md and tls.md, followed by a restore.
+# production.md, deploy.md, applications.md, tls.md and certificate-authorities.md, followed by a restore.
 for n in 1 2 3 4; do boot $n; done
 
 # Start the cluster. One machine was started with the package's settings by mistake.

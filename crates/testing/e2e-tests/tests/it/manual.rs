@@ -411,7 +411,12 @@ fn a_secure_cluster_is_set_up_renewed_and_restored_on_three_hosts() {
         "applications",
         "membership#Prepare a new machine",
     ];
-    let pages = text(&setup) + &read("docs/tls.md");
+    let tls = parts("tls", &["Certificate errors"]);
+    let pages = text(&setup)
+        + &tls[0]
+        + &read("docs/certificate-authorities.md")
+        + &tls[1]
+        + &read("docs/protocol-reference.md");
     rehearse_with(
         &["common", "procedures", "hosts", "workstation", "production"],
         &pages,
@@ -441,7 +446,7 @@ fn the_procedures_work_one_after_the_other_on_three_hosts() {
         text(rarer),
         text(&["membership#Replace one member"]),
         between("storage-engines", "Change the engine", "In containers"),
-        between("tls", "Renew a certificate", "Replace the CAs"),
+        between("tls", "Renew a certificate", "Certificate errors"),
         text(&[
             "backup#Check the backup",
             "snapshots",

@@ -89,7 +89,7 @@ impl Case {
         self.expect == Expect::WorksSlowly
     }
 
-    /// Returns the words with which docs/compatibility.md must describe the difference of this case, if it has one.
+    /// Returns the words with which the manual must describe the difference of this case, if it has one.
     pub fn documented_as(&self) -> Option<&'static str> {
         match self.expect {
             Expect::Refused(words) | Expect::Differs(words) => Some(words),

@@ -5,7 +5,7 @@ use super::link::{Link, Route};
 /// The content of a successful response, or the reason why there is none.
 pub type Outcome = Result<String, String>;
 
-/// Expected result of a variation. The texts are those with which docs/compatibility.md describes a difference.
+/// Expected result of a variation. The texts are those with which the manual describes a difference.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Expect {
     /// Both succeed with the same content, also in combination with other variations.

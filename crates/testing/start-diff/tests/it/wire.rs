@@ -27,9 +27,10 @@ fn wire_bytes_have_the_same_effect_as_in_etcd() {
 /// Fault: users meet a difference that was known, and not written down.
 #[test]
 fn wire_differences_are_documented() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/compatibility.md");
-    let page = std::fs::read_to_string(page)
-        .unwrap()
+    let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs");
+    let page = ["compatibility.md", "differences.md", "protocol-reference.md"]
+        .map(|name| std::fs::read_to_string(format!("{docs}/{name}")).unwrap())
+        .concat()
         .replace("\n  ", " ")
         .replace('\n', " ");
     for case in cases(0..0) {
