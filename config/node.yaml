@@ -37,7 +37,7 @@ strict-reconfig-check: true
 # Maximum number of learners in the cluster. Each one uses some of the leader's bandwidth.
 max-learners: 1
 # Enables automatic member replacement. Members with an empty data directory join automatically, and are promoted until the
-# cluster has this many voters. 0 disables it. See docs/membership.md.
+# cluster has this many voters. 0 disables it. See docs/member-replacement.md.
 target-voters: 0
 # With `target-voters`, how long a voter can be unreachable before a learner replaces it.
 replace-after: 5m

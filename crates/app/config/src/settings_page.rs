@@ -22,8 +22,8 @@ This page lists the settings of the `quorate` server. You can specify a setting 
 /// The pages that explain each group of settings.
 const GUIDES: &[(&str, &str)] = &[
     ("Member", "[Addresses](configuration.md#addresses)"),
-    ("Cluster", "[Membership and failover](membership.md)"),
-    ("Discovery", "[Cluster discovery](membership.md#discovery)"),
+    ("Cluster", "[Add, remove and replace members](membership.md)"),
+    ("Discovery", "[Cluster discovery](discovery.md)"),
     ("TLS for clients", "[TLS](tls.md)"),
     ("Authentication", "[Users and roles](auth.md)"),
     ("Monitoring and HTTP", "[Set up monitoring](prometheus.md)"),
@@ -31,8 +31,8 @@ const GUIDES: &[(&str, &str)] = &[
     ("Limits", "[Limits and quotas](limits.md)"),
     ("Per-client limits", "[Limits and quotas](limits.md)"),
     ("Audit log", "[Audit log](audit.md)"),
-    ("Compaction", "[Data model](data-model.md)"),
-    ("Continuous backup", "[Backup and restore](backup.md)"),
+    ("Compaction", "[History retention](retention.md)"),
+    ("Continuous backup", "[Back up a cluster](backup.md)"),
     (
         "Storage and tuning",
         "[Sizing](sizing.md) and [Tuning](tuning.md)",

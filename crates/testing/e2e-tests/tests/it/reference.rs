@@ -17,11 +17,11 @@ You can also set each [global flag](#global-flags) with an environment variable,
 
 const QUORATEUTL: &str = "\
 `quorateutl` works with snapshots, backups and the data directories of stopped members. This page has the same content as
-`quorateutl COMMAND --help`. For step-by-step procedures, see [Backup and restore](backup.md) and [Disaster recovery](emergency.md).";
+`quorateutl COMMAND --help`. For step-by-step procedures, see [Back up a cluster](backup.md) and [Disaster recovery](emergency.md).";
 
 const QUORATE: &str = "\
 Without a command, `quorate` runs a cluster member and takes the flags in the [settings reference](settings-reference.md). It also
-has the commands below, although a [minimal build](install.md#a-minimal-server) leaves out `dev` and the [proxies](proxies.md).";
+has the commands below, although a [minimal build](from-source.md#a-minimal-server) leaves out `dev` and the [proxies](proxies.md).";
 
 const UNLISTED: &str = "\
 The help doesn't list these commands, because they are rarely needed or overlap with others. They are still supported.";
