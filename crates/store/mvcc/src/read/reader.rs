@@ -115,9 +115,17 @@ impl<'a> Reader<'a> {
         revision: Revision,
         mut visit: impl FnMut(&[u8], VersionRef<'_>) -> Result<ControlFlow<()>>,
     ) -> Result<bool> {
-        self.visit_rows(bounds, order, revision, DELETED_BEFORE_SKIP, |key, found| {
-            found.map_or(Ok(ControlFlow::Continue(())), |found| visit(key, found))
-        })
+        self.visit_rows(
+            bounds,
+            order,
+            revision,
+            DELETED_BEFORE_SKIP,
+            #[inline(always)]
+            |key, found| match found {
+                Some(found) => visit(key, found),
+                None => Ok(ControlFlow::Continue(())),
+            },
+        )
     }
 
     /// Like [`Reader::visit`], but also passes the keys that are not live, without a version. At the newest revision, it
@@ -135,20 +143,27 @@ impl<'a> Reader<'a> {
         let (mut cursor, mut unread) = (self.snapshot.scan(ColumnFamily::Current, bounds)?, bounds);
         loop {
             let (mut deleted, mut rest) = (0u64, None);
-            let is_complete = self.visit_every_row(&mut *cursor, unread, order, revision, |key, found| {
-                if found.is_some() {
-                    deleted = 0;
-                    return visit(key, found);
-                }
-                deleted += 1;
-                let flow = visit(key, None)?;
-                // Asks the index less and less often, in case the run has no chunk of its own yet.
-                let is_due = deleted == deleted_min || deleted > deleted_min && deleted.is_power_of_two();
-                if is_due && may_skip && flow.is_continue() {
-                    rest = self.after_deleted(key, bounds, order);
-                }
-                Ok(rest.map_or(flow, |_| ControlFlow::Break(())))
-            })?;
+            let is_complete = self.visit_every_row(
+                &mut *cursor,
+                unread,
+                order,
+                revision,
+                #[inline(always)]
+                |key, found| {
+                    if found.is_some() {
+                        deleted = 0;
+                        return visit(key, found);
+                    }
+                    deleted += 1;
+                    let flow = visit(key, None)?;
+                    // Asks the index less and less often, in case the run has no chunk of its own yet.
+                    let is_due = deleted == deleted_min || deleted > deleted_min && deleted.is_power_of_two();
+                    if is_due && may_skip && flow.is_continue() {
+                        rest = self.after_deleted(key, bounds, order);
+                    }
+                    Ok(rest.map_or(flow, |_| ControlFlow::Break(())))
+                },
+            )?;
             match rest {
                 None => return Ok(is_complete),
                 Some(rest) if is_empty(rest) => return Ok(true),
