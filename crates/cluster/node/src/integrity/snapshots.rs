@@ -11,6 +11,7 @@ use bytes::Bytes;
 use model::MemberId;
 use raft_engine::{Checkpoint, Transport};
 use seeded_bugs::seeded_bug;
+use startup::engines::{engine_files, identify};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -169,15 +170,17 @@ impl Shared {
         let Some(verify) = store.checkpoint_verifier() else {
             return Ok(());
         };
-        self.at_full_speed(|pace| verify(dir, pace))
+        self.at_full_speed(|pace| verify(&engine_files(dir), pace))
             .map_err(|error| self.note_store_error(store, error))
     }
 
     fn verify_received(&self, dir: &Path) -> storage::Result<()> {
         let own = self.store.backend();
-        if let (Some(own @ ("rocksdb" | "fjall" | "memory")), Some(sent)) =
-            (own.name(), startup::engines::detect(dir))
+        if let (Some(own), Some(sent)) = (own.name(), identify(dir))
             && own != sent
+            // The files of an engine that an embedding program opens by itself can look like those of any other.
+            && let Ok(Some(store)) = startup::data_dir::current_store(&self.options.data_dir)
+            && identify(&store).as_deref() == Some(own)
         {
             return Err(storage::Error::Engine(format!(
                 "it has the files of {sent}, but this member runs {own}; if this repeats, upgrade the sender"
@@ -185,7 +188,7 @@ impl Shared {
         }
         self.until_stop(|pace| startup::engines::import(dir, &self.options.open_store, pace))?;
         if let Some(verify) = own.checkpoint_verifier() {
-            return self.at_full_speed(|pace| verify(dir, pace));
+            return self.at_full_speed(|pace| verify(&engine_files(dir), pace));
         }
         let (_links, store) = self.open_linked(dir, "received")?;
         self.at_full_speed(|pace| store.verify(&self.scratch("verify"), pace))

@@ -5,12 +5,13 @@
 //! member.
 
 mod convert;
+mod identify;
 mod transfer;
 
 pub use convert::Converted;
+pub use identify::{detect, engine_files, identify, is_valid_name, subdirectory};
 pub use transfer::{export, import, name_of};
 
-use std::path::Path;
 use storage::{Backend, Batch, ColumnFamily, Error, Result};
 
 seeded_bugs::declare! {
@@ -25,14 +26,6 @@ seeded_bugs::declare! {
         /// A snapshot for another engine lacks the members.
         MembersNotExported,
     }
-}
-
-/// Returns the name of the built-in engine that has written the store in `dir`, as `--storage-backend` spells it. Needs
-/// none of them in the build.
-pub fn detect(dir: &Path) -> Option<&'static str> {
-    let signs = [("CURRENT", "rocksdb"), ("keyspaces", "fjall"), ("rows", "memory")];
-    let found = signs.into_iter().find(|(file, _)| dir.join(file).exists());
-    found.map(|(_, engine)| engine)
 }
 
 /// Size at which a batch is written.
