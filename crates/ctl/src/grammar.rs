@@ -190,7 +190,10 @@ pub fn parse_failure(error: &clap::Error, grammar: &clap::Command) -> Failure {
         ErrorKind::ValueValidation | ErrorKind::InvalidValue => {
             let flag = flag(&given);
             let value = go::quote(context(ContextKind::InvalidValue).as_bytes());
-            let reason = error.source().map(ToString::to_string).unwrap_or_default();
+            let reason = match error.get(ContextKind::ValidValue) {
+                Some(ContextValue::Strings(words)) => format!("must be one of {}", words.join(", ")),
+                _ => error.source().map(ToString::to_string).unwrap_or_default(),
+            };
             format!("invalid argument {value} for \"{flag}\" flag: {reason}")
         }
         ErrorKind::MissingRequiredArgument => {
