@@ -46,7 +46,7 @@ fn localize(line: &str, program: &str) -> String {
 
 /// Runs the undocumented commands for scripts and packages: completion, and `man DIR` for manual pages. Returns `None`
 /// if `args` has another command. They are not in the grammar, so that every abbreviation of a command stays unique.
-pub fn serve(args: &[OsString], documented: fn() -> Command, pages: &[Page]) -> Option<Result> {
+pub fn serve(args: &[OsString], documented: impl Fn() -> Command, pages: &[Page]) -> Option<Result> {
     match args {
         [_, request, rest @ ..] if request == completion::REQUEST => {
             let candidates = completion::candidates(&mut documented(), rest).map_err(Failure::io);
@@ -188,7 +188,7 @@ fn overview(documented: &Command, groups: &[Group], common: &[&str]) -> StyledSt
 pub fn parse(
     args: &[OsString],
     grammar: Command,
-    documented: fn() -> Command,
+    documented: impl Fn() -> Command,
     groups: &[Group],
     common: &[&str],
 ) -> Result<ArgMatches> {

@@ -21,7 +21,31 @@ pub mod client {
 pub mod member {
     #![doc = include_str!("../../app/member/README.md")]
 
-    pub use ::member::{Config, Member, StoreOpener, configure, enable_import_previews};
+    pub use ::member::{Config, Member, StoreOpener, configure, configure_with, enable_import_previews};
+}
+
+/// The complete programs, for a build with further storage engines. The crate `storage-example` shows their use.
+#[cfg(feature = "programs")]
+pub mod programs {
+    use crate::storage::Engines;
+    use std::process::ExitCode;
+
+    /// Runs `quorate` with the arguments and the environment of this process.
+    ///
+    /// Call it first in `main`, and return its result. It takes over signals and logging, may end the process, and starts
+    /// the program again to parse the files that users import.
+    pub fn quorate(engines: Engines) -> ExitCode {
+        #[cfg(feature = "jemalloc")]
+        let watch_memory = allocator::watch_memory;
+        #[cfg(not(feature = "jemalloc"))]
+        let watch_memory = || {};
+        server::main(engines, watch_memory)
+    }
+
+    /// Runs `quorateutl` with the arguments and the environment of this process.
+    pub fn quorateutl(engines: Engines) -> ExitCode {
+        utl::run_with(std::env::args_os().collect(), engines)
+    }
 }
 
 pub mod storage {
@@ -31,6 +55,8 @@ pub mod storage {
         Backend, Batch, CheckpointVerifier, ColumnFamily, Cursor, Error, Extent, KeyFilter, Op, Pace, Result,
         Sizes, Snapshot, Trouble, ValueVisitor, Verified, contract, faulty, memory, rows,
     };
+    #[cfg(feature = "member")]
+    pub use storage_engines::{Engines, NameError, OpenFn, OpenOptions};
 }
 
 pub mod raft {

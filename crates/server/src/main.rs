@@ -1,92 +1,9 @@
 //! Entry point of the server process.
 
-#[cfg(feature = "jemalloc")]
-mod allocator;
-#[cfg(feature = "jemalloc")]
-mod memory_pressure;
-
-use config::command_line::{self, Request};
-use member::{run, signal};
-#[cfg(feature = "proxies")]
-use proxies::{gateway_command, grpc_proxy_command};
-use rustix::fs::Mode;
-use rustix::process::umask;
-use std::process::ExitCode;
-use tracing::{error, warn};
-
-fn main() -> ExitCode {
-    member::enable_import_previews();
-    let status = run_command();
-    logging::flush();
-    status
-}
-
-fn run_command() -> ExitCode {
-    #[cfg(feature = "failpoints")]
-    failpoint::start();
-    let args = match command_line::arguments(std::env::args_os().skip(1)) {
-        Ok(args) => args,
-        Err(error) => return error.report(),
-    };
-    #[cfg(feature = "dev")]
-    if args.first().is_some_and(|first| first == "dev") {
-        return dev_cluster::run(args[1..].to_vec(), &server::dev::Members);
-    }
-    if let Err(error) = signal::exit_on_signal_as_init().and_then(|()| signal::reopen_log_on_signal()) {
-        eprintln!("cannot catch signals: {error}");
-        return ExitCode::FAILURE;
-    }
-    // Files and directories are created readable only for their owner, because they hold keys and values.
-    let inherited = umask(Mode::from_raw_mode(0o077));
-    umask(inherited | Mode::from_raw_mode(0o077));
-    match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
-        Some(("check", args)) => return member::check::run(args),
-        Some(("container", args)) => return container::run(args),
-        #[cfg(feature = "proxies")]
-        Some(("gateway", args)) => return gateway_command::run(args.iter().cloned()),
-        #[cfg(feature = "proxies")]
-        Some(("grpc-proxy", args)) => return grpc_proxy_command::run(args.iter().cloned()),
-        Some((command, _)) if ["dev", "gateway", "grpc-proxy"].contains(&command) => {
-            return report_missing(command);
-        }
-        _ => {}
-    }
-    let parsed = command_line::environment(std::env::vars_os())
-        .and_then(|environment| command_line::parse(args, environment));
-    let mut config = match parsed {
-        Ok(Request::Run(config)) => *config,
-        Ok(Request::Print(text)) => return command_line::print(&text),
-        Err(error) => return error.report(),
-    };
-    if let Err(error) = logging::init_with_observer(&config.log, member::record_log_message) {
-        eprintln!("{error}");
-        return ExitCode::FAILURE;
-    }
-    for warning in config.warnings.iter().chain(&config.notices) {
-        warn!("{warning}");
-    }
-    // The allocator requests huge pages. With many small objects of different lifetimes, they cost some 40 MB without a
-    // measurable gain.
-    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        warn!(%error, "cannot disable transparent huge pages; memory use may be higher");
-    }
+fn main() -> std::process::ExitCode {
     #[cfg(feature = "jemalloc")]
-    memory_pressure::start();
-    let prepared = container::prepare(&mut config);
-    match prepared.and_then(|()| run::run_until_exit(config).map_err(|error| format!("{error:#}"))) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            error!(error, "the member stopped");
-            command_line::print_to_terminal(&error);
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn report_missing(command: &str) -> ExitCode {
-    let feature = if command == "dev" { "dev" } else { "proxies" };
-    eprintln!(
-        "`quorate {command}` needs the feature `{feature}`, which this build lacks; build it with --features {feature}"
-    );
-    ExitCode::FAILURE
+    let watch_memory = allocator::watch_memory;
+    #[cfg(not(feature = "jemalloc"))]
+    let watch_memory = || {};
+    server::main(storage_engines::Engines::built_in(), watch_memory)
 }

@@ -2,7 +2,7 @@
 
 use crate::Result;
 use crate::backup_cli::{Backup, PointInTime};
-use crate::directory::Engine;
+use crate::engine::Engine;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueHint};
 use ctl::completion::words;
 use ctl::manual::{self, Group, Page};
@@ -10,6 +10,7 @@ use ctl::{go, grammar};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
+use storage_engines::{DEFAULT_NAME as DEFAULT_ENGINE, Engines};
 
 /// Manage Quorate and etcd snapshots, backups and data directories
 #[derive(Parser, Debug)]
@@ -50,7 +51,7 @@ pub enum Command {
     #[command(subcommand, infer_subcommands = true, alias = "s")]
     Snapshot(Snapshot),
     /// With --output, write a point of a continuous backup to a snapshot file
-    Restore(PointInTime),
+    Restore(Box<PointInTime>),
     /// List, verify and maintain continuous backups
     #[command(subcommand, infer_subcommands = true)]
     Backup(Backup),
@@ -116,7 +117,7 @@ pub struct HashKv {
 #[derive(Subcommand, Debug)]
 pub enum Snapshot {
     /// Create a data directory from a snapshot. This can reuse revisions, so prefer member restore
-    Restore(Restore),
+    Restore(Box<Restore>),
     /// Verify a snapshot's checksum, and print its size and revision
     Status(Status),
 }
@@ -181,7 +182,7 @@ pub struct NewMember {
     #[arg(long)]
     pub mark_compacted: bool,
     /// Storage engine for the new data directory. Must match the server's configuration
-    #[arg(value_name = "ENGINE", long, value_enum, default_value = "rocksdb")]
+    #[arg(value_name = "ENGINE", long, value_parser = Engine::parser(Engines::built_in()), default_value = DEFAULT_ENGINE)]
     pub storage_backend: Engine,
 }
 
@@ -203,7 +204,7 @@ impl NewMember {
                 "--initial-advertise-peer-urls",
                 self.initial_advertise_peer_urls != [DEFAULT_PEER_URL],
             ),
-            ("--storage-backend", self.storage_backend != Engine::RocksDb),
+            ("--storage-backend", self.storage_backend.name() != DEFAULT_ENGINE),
         ];
         flags
             .into_iter()
@@ -239,7 +240,7 @@ pub struct Convert {
     #[command(flatten)]
     pub member: Revert,
     /// Storage engine to convert to
-    #[arg(long, value_name = "ENGINE")]
+    #[arg(long, value_name = "ENGINE", value_parser = Engine::parser(Engines::built_in()))]
     pub storage_backend: Engine,
 }
 
@@ -450,22 +451,43 @@ pub fn pages() -> Vec<Page> {
 }
 
 /// Returns the documented form of the grammar, see [`manual`].
-pub fn documented() -> clap::Command {
-    manual::document(&Cli::command().name(program_name()), &pages())
+pub fn documented(engines: Engines) -> clap::Command {
+    manual::document(
+        &with_engines(Cli::command(), engines).name(program_name()),
+        &pages(),
+    )
 }
 
 /// Parses a command line, which begins with the name of the program. If it requests help, prints the help and returns a
 /// silent failure with exit code 0. Returns the command and its name.
-pub fn parse(args: Vec<OsString>) -> Result<(Cli, String)> {
+pub fn parse(args: Vec<OsString>, engines: Engines) -> Result<(Cli, String)> {
     let args = grammar::accept_version_flag(args);
-    let matches = manual::parse(&args, grammar(), documented, GROUPS, &["write-out", "timeout"])?;
+    let matches = manual::parse(
+        &args,
+        grammar(engines),
+        || documented(engines),
+        GROUPS,
+        &["write-out", "timeout"],
+    )?;
     let cli = Cli::from_arg_matches(&matches).map_err(ctl::Failure::error)?;
     Ok((cli, manual::command_name(&program_name(), &matches)))
 }
 
-fn grammar() -> clap::Command {
+fn grammar(engines: Engines) -> clap::Command {
     let name = program_name();
-    grammar::adapt(Cli::command()).name(name.clone()).bin_name(name)
+    grammar::adapt(with_engines(Cli::command(), engines))
+        .name(name.clone())
+        .bin_name(name)
+}
+
+/// Lets every `--storage-backend` accept the engines of this program.
+fn with_engines(command: clap::Command, engines: Engines) -> clap::Command {
+    command
+        .mut_args(|arg| match arg.get_long() {
+            Some("storage-backend") => arg.value_parser(Engine::parser(engines)),
+            _ => arg,
+        })
+        .mut_subcommands(|command| with_engines(command, engines))
 }
 
 /// Returns `etcdutl` if the program is installed under that name, else `quorateutl`.

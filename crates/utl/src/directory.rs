@@ -1,6 +1,7 @@
 //! Data directories and database files, and their locks.
 
 use crate::Result;
+use crate::engine::Engine;
 use backup::BboltReader;
 use ctl::Failure;
 use rustix::fs::FlockOperation;
@@ -10,11 +11,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use storage::Backend;
+use storage_engines::Engines;
 
 /// Interval between two attempts to get a lock.
 const RETRY: Duration = Duration::from_millis(50);
-/// Memory for caches and unflushed data of an open store.
-const STORE_BYTES: usize = 128 << 20;
 
 /// A data directory of etcd or Quorate.
 pub enum Directory {
@@ -35,17 +35,9 @@ pub struct StoreDir {
     engine: Engine,
 }
 
-/// Storage engines with files.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
-pub enum Engine {
-    #[value(name = "rocksdb")]
-    RocksDb,
-    Fjall,
-}
-
 impl Directory {
     /// Detects the kind of a data directory.
-    pub fn find(data_dir: &Path) -> Result<Directory> {
+    pub fn find(data_dir: &Path, engines: Engines) -> Result<Directory> {
         let failed = |error: io::Error| Failure::error(format!("{}: {error}", data_dir.display()));
         if let Some(database) = backup::etcd_database(data_dir).map_err(failed)? {
             return Ok(Directory::Etcd { database });
@@ -63,7 +55,7 @@ impl Directory {
                     .display()
             )));
         };
-        let engine = Engine::of(&path).map_err(Failure::error)?;
+        let engine = Engine::of(&path, engines).map_err(Failure::error)?;
         Ok(Directory::Quorate(StoreDir { member, path, engine }))
     }
 }
@@ -92,7 +84,7 @@ impl StoreDir {
     /// Passes the store to `read`, and changes none of its files. Waits while its member runs.
     pub fn read<T>(&self, timeout: Duration, read: impl FnOnce(Arc<dyn Backend>) -> Result<T>) -> Result<T> {
         let _lock = lock(&self.member, FlockOperation::NonBlockingLockShared, timeout)?;
-        match crate::shadow::create(&self.path) {
+        match crate::shadow::create(&self.path, self.engine) {
             Ok(shadow) => read(self.warn_if_behind(self.engine.open(shadow.path()).map_err(Failure::error)?)),
             // Many containers have no place for temporary files.
             Err(error) => {
@@ -102,93 +94,6 @@ impl StoreDir {
                 read(self.open(timeout)?)
             }
         }
-    }
-}
-
-impl Engine {
-    /// Engine of temporary stores.
-    pub const DEFAULT: Engine = match cfg!(feature = "rocksdb") {
-        true => Engine::RocksDb,
-        false => Engine::Fjall,
-    };
-
-    /// Detects the engine of a store.
-    fn of(path: &Path) -> std::result::Result<Engine, String> {
-        let found = startup::engines::detect(path);
-        let engine = [Engine::RocksDb, Engine::Fjall]
-            .into_iter()
-            .find(|it| found == Some(it.name()));
-        engine.ok_or_else(|| format!("{} does not contain a store of RocksDB or fjall", path.display()))
-    }
-
-    /// Returns the value of `--storage-backend`.
-    pub fn name(self) -> &'static str {
-        match self {
-            Engine::RocksDb => "rocksdb",
-            Engine::Fjall => "fjall",
-        }
-    }
-
-    /// Opens or creates a store.
-    pub fn open(self, path: &Path) -> storage::Result<Arc<dyn Backend>> {
-        match self {
-            Engine::RocksDb => rocksdb(path, true),
-            Engine::Fjall => fjall(path),
-        }
-    }
-
-    /// Creates the store of a new member. Its log needs no bandwidth yet, so the writes have no rate limit.
-    pub fn create_for_restore(self, path: &Path) -> storage::Result<Arc<dyn Backend>> {
-        match self {
-            Engine::RocksDb => rocksdb(path, false),
-            Engine::Fjall => fjall(path),
-        }
-    }
-}
-
-/// Opens an existing store with the engine that wrote it.
-pub fn open_store(path: &Path) -> storage::Result<Arc<dyn Backend>> {
-    Engine::of(path).map_err(storage::Error::Engine)?.open(path)
-}
-
-#[cfg(feature = "rocksdb")]
-fn rocksdb(path: &Path, limits_rate: bool) -> storage::Result<Arc<dyn Backend>> {
-    let default = storage_rocksdb::Options::default();
-    let options = storage_rocksdb::Options {
-        memory_bytes: STORE_BYTES,
-        background_bytes_per_second: default.background_bytes_per_second.filter(|_| limits_rate),
-        ..default
-    };
-    storage_rocksdb::open(path, options)
-}
-
-#[cfg(not(feature = "rocksdb"))]
-fn rocksdb(path: &Path, _limits_rate: bool) -> storage::Result<Arc<dyn Backend>> {
-    Err(unsupported_engine(path, "RocksDB: give --storage-backend fjall"))
-}
-
-#[cfg(feature = "fjall")]
-fn fjall(path: &Path) -> storage::Result<Arc<dyn Backend>> {
-    let options = storage_fjall::Options {
-        memory_bytes: STORE_BYTES as u64,
-        ..storage_fjall::Options::default()
-    };
-    storage_fjall::open(path, options)
-}
-
-#[cfg(not(feature = "fjall"))]
-fn fjall(path: &Path) -> storage::Result<Arc<dyn Backend>> {
-    Err(unsupported_engine(
-        path,
-        "fjall: give --storage-backend rocksdb, or build with `cargo build --release -p utl`",
-    ))
-}
-
-#[cfg(not(all(feature = "rocksdb", feature = "fjall")))]
-fn unsupported_engine(path: &Path, engine: &str) -> storage::Error {
-    storage::Error::Open {
-        path: path.display().to_string(),
-        reason: format!("this build has no {engine}"),
     }
 }
 

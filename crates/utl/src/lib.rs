@@ -7,6 +7,7 @@ mod backup_cli;
 mod cli;
 mod command;
 mod directory;
+mod engine;
 mod log;
 mod member;
 mod ownership;
@@ -21,6 +22,7 @@ use ctl::Failure;
 use log::log;
 use std::ffi::OsString;
 use std::process::ExitCode;
+use storage_engines::Engines;
 
 /// Version of etcd with the same command line.
 pub const ETCD_VERSION: &str = "3.7.1";
@@ -29,11 +31,17 @@ type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
 /// Runs a command line, which begins with the name of the program.
 pub fn run(args: Vec<OsString>) -> ExitCode {
-    if let Some(result) = ctl::manual::serve(&args, cli::documented, &cli::pages()) {
+    run_with(args, Engines::built_in())
+}
+
+/// Like [`run`], in a program with these engines.
+#[doc(hidden)]
+pub fn run_with(args: Vec<OsString>, engines: Engines) -> ExitCode {
+    if let Some(result) = ctl::manual::serve(&args, || cli::documented(engines), &cli::pages()) {
         return result.map_or_else(Failure::report, |()| ExitCode::SUCCESS);
     }
-    let result = cli::parse(args)
-        .and_then(|(cli, name)| command::run(cli).map_err(|failure| failure.with_usage(&name)));
+    let result = cli::parse(args, engines)
+        .and_then(|(cli, name)| command::run(cli, engines).map_err(|failure| failure.with_usage(&name)));
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(),

@@ -1,7 +1,7 @@
 //! Opens a continuous backup, and restores a point of it into a temporary store.
 
 use crate::backup_cli::Source;
-use crate::directory::Engine;
+use crate::engine::Engine;
 use crate::point_cli::Point;
 use crate::{Result, log, progress};
 use archive::{Key, Location, Reader, Target};
@@ -10,6 +10,7 @@ use restore::{Context, Event, Replay, Request, format_time};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
+use storage_engines::Engines;
 use tempfile::TempDir;
 
 /// Time after the end of the backup that `--to-time` accepts with a warning, and that it gives a running cluster to
@@ -49,11 +50,11 @@ pub fn temporary_dir(parent: Option<&Path>) -> Result<TempDir> {
 }
 
 /// Returns the means to restore into `dir`.
-pub fn context<'a>(reader: &'a Reader, dir: &'a Path) -> Context<'a> {
+pub fn context<'a>(reader: &'a Reader, dir: &'a Path, open_store: &'a OpenStore<'a>) -> Context<'a> {
     Context {
         reader,
         dir,
-        open_store: &|path| Engine::DEFAULT.open(path),
+        open_store,
         progress: progress::bar,
         report: &|event| match event {
             Event::Snapshot(timeline, name) => {
@@ -86,8 +87,10 @@ pub fn request(source: &Source, point: &Point) -> Result<Request> {
 }
 
 /// Restores a state into a temporary store in `dir`.
-pub fn replay(source: &Source, request: &Request, dir: &Path, engine: Engine) -> Result<Replay> {
-    replay_with(source, request, dir, &|path| engine.open(path))
+pub fn replay(source: &Source, request: &Request, dir: &Path, engines: Engines) -> Result<Replay> {
+    replay_with(source, request, dir, &|path| {
+        Engine::temporary(engines).open(path)
+    })
 }
 
 /// Like [`replay`], with a function that creates the store.
@@ -98,10 +101,7 @@ pub fn replay_with(
     open_store: &OpenStore<'_>,
 ) -> Result<Replay> {
     let reader = open(source)?;
-    let context = Context {
-        open_store,
-        ..context(&reader, dir)
-    };
+    let context = context(&reader, dir, open_store);
     let mut request = *request;
     let replay = match (restore::restore(&context, &request), request.target) {
         (Err(restore::Error::Incomplete(shortfall)), Target::Time(time_ms))

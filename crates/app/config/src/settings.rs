@@ -7,6 +7,7 @@ use crate::sections::audit_settings::RuleSettings;
 use crate::sections::limit_settings::ListedClients;
 use crate::value;
 use std::collections::BTreeMap;
+use storage_engines::Engines;
 
 /// The values of all flags that are set.
 #[derive(Clone, Default, PartialEq, Debug)]
@@ -33,6 +34,8 @@ pub struct Settings {
     pub(crate) audit_rules: Option<Vec<RuleSettings>>,
     /// `limits.users`, `limits.certificates` and `limits.addresses` of a file.
     pub(crate) listed_clients: ListedClients,
+    /// The choices of `--storage-backend`.
+    pub(crate) engines: Engines,
 }
 
 /// The places in which the readings of some settings differ. `readings.rs` chooses among them.
@@ -50,13 +53,25 @@ pub use support::SettingsError;
 impl Settings {
     /// Reads the command line as Go's flag package does. Also returns the arguments after the flags.
     pub fn from_args(args: impl IntoIterator<Item = String>) -> Result<(Settings, Vec<String>), UsageError> {
+        Settings::from_args_with(args, Engines::built_in())
+    }
+
+    /// Like [`Settings::from_args`], for a program with these engines.
+    #[doc(hidden)]
+    pub fn from_args_with(
+        args: impl IntoIterator<Item = String>,
+        engines: Engines,
+    ) -> Result<(Settings, Vec<String>), UsageError> {
         let kind_of = |name: &str| {
             flag::find(name)
                 .map(|flag| flag.kind)
                 .or_else(|| obsolete::find(name))
         };
         let arguments = arguments::split(args, Syntax::Go, kind_of)?;
-        let mut settings = Settings::default();
+        let mut settings = Settings {
+            engines,
+            ..Settings::default()
+        };
         for (name, value) in arguments.flags {
             let result = match flag::find(&name) {
                 Some(flag) => settings.set(flag, &value),
@@ -97,7 +112,7 @@ impl Settings {
             }
             let name = flag_name(&variable).unwrap_or_default();
             if name.is_empty()
-                && let Some(flag) = respelled_flag(&variable, &value)
+                && let Some(flag) = respelled_flag(self, &variable, &value)
                 && !self.is_set(flag.name)
                 && self.set(flag, &value).is_ok()
             {
@@ -113,7 +128,10 @@ impl Settings {
             };
             if self.arguments.contains(&name) {
                 // Many systemd units load a file of variables, and also pass them as flags.
-                if value::normalize(flag, &value).is_ok_and(|value| value == self.text(flag)) {
+                if self
+                    .normalize(flag, &value)
+                    .is_ok_and(|value| value == self.text(flag))
+                {
                     continue;
                 }
                 return Err(SettingsError(format!(
@@ -143,18 +161,26 @@ impl Settings {
 
     /// Reads the text of a configuration file.
     pub fn from_yaml(text: &str) -> Result<Settings, SettingsError> {
-        config_file::parse(text)
+        config_file::parse(text, Engines::built_in())
     }
 
     /// Reads the bytes of a configuration file: UTF-8, or UTF-16 with a byte order mark.
     pub fn from_file(bytes: &[u8]) -> Result<Settings, SettingsError> {
-        config_file::parse(&config_file::decode(bytes).map_err(SettingsError)?)
+        Settings::from_file_with(bytes, Engines::built_in())
+    }
+
+    pub(crate) fn from_file_with(bytes: &[u8], engines: Engines) -> Result<Settings, SettingsError> {
+        config_file::parse(&config_file::decode(bytes).map_err(SettingsError)?, engines)
+    }
+
+    fn normalize(&self, flag: &Flag, given: &str) -> Result<String, String> {
+        value::normalize(&flag.for_engines(self.engines), given)
     }
 
     /// Checks and sets a value. The error is the reason.
     pub(crate) fn set(&mut self, flag: &'static Flag, given: &str) -> Result<(), String> {
         let name = flag.name;
-        let mut value = value::normalize(flag, given)?;
+        let mut value = self.normalize(flag, given)?;
         let is_number = matches!(flag.kind, Kind::Unsigned | Kind::Signed);
         let decimal = value::integer(given, false).map(|decimal| decimal.to_string());
         self.readings.earlier.remove(name);
@@ -270,9 +296,9 @@ pub(crate) fn flag_name(variable: &str) -> Option<String> {
 }
 
 /// Returns the flag that a variable sets although it is not written in capitals.
-fn respelled_flag(variable: &str, given: &str) -> Option<&'static Flag> {
+fn respelled_flag(settings: &Settings, variable: &str, given: &str) -> Option<&'static Flag> {
     let flag = flag::find(&variable.strip_prefix("ETCD_")?.to_lowercase().replace('_', "-"))?;
-    let value = value::normalize(flag, given).ok()?;
+    let value = settings.normalize(flag, given).ok()?;
     // A member that has ignored the variable so far must neither lose its peers nor begin to reject requests.
     let is_excluded = ["config-file", "force-new-cluster", "version"].contains(&flag.name);
     let number = |text: &str| text.parse::<i128>().ok();

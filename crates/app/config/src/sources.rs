@@ -57,8 +57,8 @@ fn from_file(
     let bytes = std::fs::read(file)
         .map_err(|error| SettingsError(format!("cannot read the configuration file {file:?}: {error}")))?;
     let place = format!("configuration file {file:?}");
-    let mut settings =
-        Settings::from_file(&bytes).map_err(|error| SettingsError(format!("{place}: {error}")))?;
+    let mut settings = Settings::from_file_with(&bytes, flags.engines)
+        .map_err(|error| SettingsError(format!("{place}: {error}")))?;
     for warning in &mut settings.warnings {
         *warning = format!("{place}: {warning}");
     }

@@ -3,7 +3,7 @@
 use config::Config;
 use std::process::Command;
 
-/// Converts the store to the configured engine, if it has the other one. An interrupted conversion starts over.
+/// Converts the store to the configured engine, if it has another one. An interrupted conversion starts over.
 pub(super) fn convert(config: &Config) -> Result<(), String> {
     let Some((from, to)) = member::pending_conversion(config) else {
         return Ok(());

@@ -16,19 +16,20 @@ use membership::ReplacementPolicy;
 use std::io::Read;
 use std::process::ExitCode;
 use std::time::Duration;
+use storage_engines::Engines;
 use variables::{AWAITED_VOTERS, CONVERT_STORE, FIND_DATA, is_on, optional};
 
 /// Runs the command; `args` are the arguments after `container`.
 #[doc(hidden)]
-pub fn run(args: &[String]) -> ExitCode {
+pub fn run(args: &[String], engines: Engines) -> ExitCode {
     let result = match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
-        Some(("chart", args)) => return chart::run(args),
-        Some(("settings", flags)) => match settings::assignments(flags, is_on(FIND_DATA)) {
+        Some(("chart", args)) => return chart::run(args, engines),
+        Some(("settings", flags)) => match settings::assignments(flags, is_on(FIND_DATA), engines) {
             Ok(text) => Ok(text),
             Err(error) => return error.report(),
         },
-        Some(("possible-members", flags)) => possible_members(flags),
-        Some(("client-url", [])) => Ok(settings::client_url()),
+        Some(("possible-members", flags)) => possible_members(flags, engines),
+        Some(("client-url", [])) => Ok(settings::client_url(engines)),
         Some(("value", [])) => input().and_then(|bytes| secret::value(&bytes)),
         Some(("password", [])) => input().and_then(|bytes| secret::password(&bytes)),
         _ => Err("usage: quorate container settings [FLAGS] | possible-members [FLAGS] | client-url | value | password | chart".into()),
@@ -73,9 +74,9 @@ fn await_cluster(config: &mut Config, target_voters: usize) {
 }
 
 /// Returns the other initial members that do not confirm that they belong to no cluster, separated by spaces.
-fn possible_members(flags: &[String]) -> Result<String, String> {
+fn possible_members(flags: &[String], engines: Engines) -> Result<String, String> {
     let request = command_line::environment(std::env::vars_os())
-        .and_then(|variables| command_line::parse(flags.to_vec(), variables));
+        .and_then(|variables| command_line::parse_with(flags.to_vec(), variables, engines));
     let Ok(Request::Run(config)) = request else {
         return Err("the settings are not those of a member".into());
     };

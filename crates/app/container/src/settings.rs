@@ -7,27 +7,34 @@ use config::command_line::{self, CommandLineError, Request};
 use config::settings::Settings;
 use std::fs;
 use std::path::Path;
+use storage_engines::Engines;
 
 type Variables = Vec<(String, String)>;
 
 /// Returns shell assignments of the form `setting_NAME='VALUE'`. There are none if the flags only ask for help or the version.
-pub(super) fn assignments(flags: &[String], finds_data: bool) -> Result<String, CommandLineError> {
+pub(super) fn assignments(
+    flags: &[String],
+    finds_data: bool,
+    engines: Engines,
+) -> Result<String, CommandLineError> {
     let variables = command_line::environment(std::env::vars_os())?;
-    let file = config_file(flags, &variables);
+    let file = config_file(flags, &variables, engines);
     let mut text = assignment("config_file", &file);
     if !can_be_read_twice(&file) {
         return Ok(text);
     }
-    let Request::Run(mut config) = command_line::parse(flags.to_vec(), variables.clone())? else {
+    let Request::Run(mut config) = command_line::parse_with(flags.to_vec(), variables.clone(), engines)?
+    else {
         return Ok(String::new());
     };
     if finds_data {
         volumes::relocate(&mut config);
     }
-    let mut given = from_flags(flags);
+    let mut given = from_flags(flags, engines);
     let has_default_dir =
         file.is_empty() && given.add_environment(variables).is_ok() && given.get("data-dir").is_empty();
     let joins_by_itself = config.replica || config.replacement.is_some();
+    let engine = config.engine();
     for (name, value) in [
         ("name", config.name),
         ("data_dir", config.data_dir.display().to_string()),
@@ -39,10 +46,7 @@ pub(super) fn assignments(flags: &[String], finds_data: bool) -> Result<String, 
         ("peer_urls", texts(&config.advertise_peer).join(",")),
         ("initial_cluster", config.initial_cluster),
         ("initial_cluster_token", config.initial_cluster_token),
-        (
-            "storage_backend",
-            member::engine_name(config.storage.engine).to_owned(),
-        ),
+        ("storage_backend", engine.name().to_owned()),
         ("joins_by_itself", joins_by_itself.to_string()),
     ] {
         text += &assignment(name, &value);
@@ -54,13 +58,15 @@ fn assignment(name: &str, value: &str) -> String {
     format!("setting_{name}='{}'\n", value.replace('\'', r"'\''"))
 }
 
-/// Ignores errors, which `command_line::parse` reports.
-fn from_flags(flags: &[String]) -> Settings {
-    Settings::from_args(flags.to_vec()).unwrap_or_default().0
+/// Ignores errors, which `command_line::parse_with` reports.
+fn from_flags(flags: &[String], engines: Engines) -> Settings {
+    Settings::from_args_with(flags.to_vec(), engines)
+        .unwrap_or_default()
+        .0
 }
 
-fn config_file(flags: &[String], variables: &Variables) -> String {
-    let flag = from_flags(flags).values().config_file;
+fn config_file(flags: &[String], variables: &Variables, engines: Engines) -> String {
+    let flag = from_flags(flags, engines).values().config_file;
     match variables.iter().find(|(name, _)| name == "ETCD_CONFIG_FILE") {
         Some((_, file)) if flag.is_empty() => file.clone(),
         _ => flag,
@@ -73,12 +79,12 @@ fn can_be_read_twice(config_file: &str) -> bool {
 }
 
 /// Returns a URL of the member that runs in this container, or the default if there is none, as beside a proxy.
-pub(super) fn client_url() -> String {
+pub(super) fn client_url(engines: Engines) -> String {
     // Process 1 can be an init program or a shell.
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     let member = processes
         .map(|entry| entry.path())
-        .find_map(|dir| config_of(&dir));
+        .find_map(|dir| config_of(&dir, engines));
     let Some(url) = member.as_ref().and_then(|config| config.listen_client.first()) else {
         return "http://127.0.0.1:2379".into();
     };
@@ -91,7 +97,7 @@ pub(super) fn client_url() -> String {
 }
 
 /// Returns the configuration of a process if it is a member. Enters its working directory, for relative paths.
-fn config_of(process: &Path) -> Option<Box<Config>> {
+fn config_of(process: &Path, engines: Engines) -> Option<Box<Config>> {
     for link in ["exe", "ns/mnt"] {
         if process.join(link).read_link().ok()? != Path::new("/proc/self").join(link).read_link().ok()? {
             return None;
@@ -104,10 +110,10 @@ fn config_of(process: &Path) -> Option<Box<Config>> {
     let variables =
         command_line::environment(entries.map(|(name, value)| (name.into(), value.into()))).ok()?;
     std::env::set_current_dir(process.join("cwd")).ok()?;
-    if !can_be_read_twice(&config_file(&flags, &variables)) {
+    if !can_be_read_twice(&config_file(&flags, &variables, engines)) {
         return None;
     }
-    match command_line::parse(flags, variables).ok()? {
+    match command_line::parse_with(flags, variables, engines).ok()? {
         Request::Run(config) => Some(config),
         Request::Print(_) => None,
     }

@@ -5,16 +5,25 @@ use crate::process::occupancy::Occupancy;
 use crate::run::run_hosted;
 use anyhow::{Context, anyhow, bail};
 use config::Config;
-use config::command_line::{CommandLineError, Request, parse};
+use config::command_line::{CommandLineError, Request, parse_with};
 use node::StoreOpener;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use storage_engines::Engines;
 use tokio::sync::oneshot;
 
 /// Reads etcd's flags. Unlike the server program, it does not read environment variables.
 pub fn configure(flags: impl IntoIterator<Item = impl Into<String>>) -> anyhow::Result<Config> {
-    match parse(flags.into_iter().map(Into::into), []) {
+    configure_with(flags, Engines::built_in())
+}
+
+/// Like [`configure`], but `--storage-backend` can name any of these engines.
+pub fn configure_with(
+    flags: impl IntoIterator<Item = impl Into<String>>,
+    engines: Engines,
+) -> anyhow::Result<Config> {
+    match parse_with(flags.into_iter().map(Into::into), [], engines) {
         Ok(Request::Run(config)) => Ok(*config),
         Ok(Request::Print(_)) => bail!("these arguments ask for a text instead of a member"),
         Err(CommandLineError::Usage(error)) => Err(anyhow!("{error}")),
@@ -52,6 +61,8 @@ impl Member {
 
     /// Like [`Member::start`], on the caller's storage engine. `open_store` is called with the directory of a store: at
     /// the start, and for each snapshot that the member receives.
+    ///
+    /// No `quorateutl` can open such a store. For one that it can, add the engine with [`configure_with`] instead.
     pub fn start_on(config: Config, open_store: StoreOpener) -> anyhow::Result<Member> {
         Member::spawn(config, Some(open_store))
     }

@@ -1,7 +1,6 @@
 #![doc = include_str!("../README.md")]
 //!
-//! This crate assembles a member from the others, and is the only one that chooses implementations. The server program
-//! calls [`run::run`].
+//! This crate assembles a member from the others. The server program calls [`run::run`].
 
 pub mod check;
 mod cluster;
@@ -21,8 +20,8 @@ pub use cluster::discover;
 pub use cluster::founders::possible_members;
 pub use config::Config;
 #[doc(hidden)]
-pub use data::store::{name as engine_name, pending_conversion};
-pub use embedded::{Member, configure, enable_import_previews};
+pub use data::store::pending_conversion;
+pub use embedded::{Member, configure, configure_with, enable_import_previews};
 pub use node::StoreOpener;
 pub use process::{fd_budget, notify, occupancy, signal, system_memory};
 pub use sockets::listen;

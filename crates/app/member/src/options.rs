@@ -89,7 +89,7 @@ pub fn node_options(
         defrag_threshold: config.defrag_threshold,
         compaction_hash: config.features.is_enabled("CompactHashCheck"),
         large_value_bytes: None,
-        row_cache_bytes: store::row_cache_bytes(config.storage),
+        row_cache_bytes: store::row_cache_bytes(config),
         watch: watch::Options {
             progress_interval: config.progress_interval,
             ring_bytes_max: (memory / 64).min(watch::Options::default().ring_bytes_max),

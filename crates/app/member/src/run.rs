@@ -133,7 +133,7 @@ async fn start(
         None => {
             store::check_engine(config)?;
             host.open_store
-                .insert(store::opener(config.storage, fd_budget.store)?)
+                .insert(store::opener(config, fd_budget.store)?)
                 .clone()
         }
     };
@@ -164,7 +164,7 @@ fn log_start(config: &Config) {
         "tls-library" = tls::library(),
         name = config.name,
         "data-dir" = %config.data_dir.display(),
-        "storage-backend" = crate::data::store::name(config.storage.engine),
+        "storage-backend" = config.engine().name(),
         "heartbeat-interval" = ?config.heartbeat,
         "election-timeout" = ?config.election_timeout,
         "snapshot-count" = config.snapshot_count,

@@ -1,8 +1,12 @@
 //! A storage engine from outside: sorted maps in memory, which each flush writes to one file. It uses only the public items
-//! of the crate `storage`. It is meant to be read, and is too slow for real data.
+//! of `quorate::storage`. It is meant to be read, and is too slow for real data.
 
-use bytes::Bytes;
 use parking_lot::Mutex;
+use quorate::Bytes;
+use quorate::storage::{
+    Backend, Batch, CheckpointVerifier, ColumnFamily, Cursor, Error, Op, OpenOptions, Result, Sizes,
+    Snapshot, Verified, rows,
+};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
@@ -10,13 +14,16 @@ use std::ops::Bound::{self, Excluded, Included};
 use std::ops::RangeBounds;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use storage::{Backend, Batch, ColumnFamily, Cursor, Error, Op, Result, Sizes, Snapshot, rows};
+
+/// Many engines limit their keys. This one only claims to, which is enough for every member to reject longer ones.
+pub const KEY_BYTES_MAX: usize = 4096;
 
 const FILE: &str = "example.db";
 const NEW_FILE: &str = "example.db.new";
 
-/// Opens the store in `dir`, or creates one if the directory is missing or empty.
-pub fn open(dir: &Path) -> Result<Arc<dyn Backend>> {
+/// Opens the store in `dir`, or creates one if the directory is missing or empty. A real engine would size its caches by
+/// the options.
+pub fn open(dir: &Path, _options: OpenOptions) -> Result<Arc<dyn Backend>> {
     fs::create_dir_all(dir).map_err(failed)?;
     let mut maps = Maps::default();
     for entry in fs::read_dir(dir).map_err(failed)? {
@@ -66,8 +73,8 @@ impl Engine {
 }
 
 impl Backend for Engine {
-    fn name(&self) -> Option<&'static str> {
-        Some("example")
+    fn key_bytes_max(&self) -> usize {
+        KEY_BYTES_MAX
     }
 
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
@@ -100,6 +107,15 @@ impl Backend for Engine {
     fn checkpoint(&self, dir: &Path) -> Result<()> {
         fs::create_dir(dir).map_err(failed)?;
         self.save(dir)
+    }
+
+    /// Only an engine whose checkpoints link or copy files needs this. Without it, a received checkpoint is opened and read.
+    fn checkpoint_verifier(&self) -> Option<CheckpointVerifier> {
+        Some(|dir, _pace| {
+            rows::read(&dir.join(FILE), &mut |_, _, _| Ok(()))?;
+            let bytes = fs::metadata(dir.join(FILE)).map_err(failed)?.len();
+            Ok(Verified::Intact { bytes })
+        })
     }
 
     fn defragment(&self) -> Result<()> {

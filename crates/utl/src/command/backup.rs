@@ -8,6 +8,7 @@ use ctl::print::Format;
 use ctl::{Failure, write_out};
 use restore::{Depth, format_time as time};
 use std::collections::BTreeSet;
+use storage_engines::Engines;
 
 /// Prints the restorable ranges of each timeline, oldest first.
 pub fn list(source: &Source, format: Format) -> Result {
@@ -148,7 +149,7 @@ fn explain(problems: &[String], has_state: bool) -> String {
 }
 
 /// Checks the backup, and prints the newest state that it restores.
-pub fn verify(flags: &Verify) -> Result {
+pub fn verify(flags: &Verify, engines: Engines) -> Result {
     let reader = source::open(&flags.source)?;
     // The quick check also runs on a file system that is read-only.
     let temporary = (!flags.quick).then(|| source::temporary_dir(flags.temp_dir.as_deref()));
@@ -157,7 +158,12 @@ pub fn verify(flags: &Verify) -> Result {
         Some(dir) => (dir.path(), Depth::Contents),
         None => (std::path::Path::new(""), Depth::Names),
     };
-    let verified = restore::verify(&source::context(&reader, dir), flags.source.timeline, depth);
+    let open_store = |path: &std::path::Path| crate::engine::Engine::temporary(engines).open(path);
+    let verified = restore::verify(
+        &source::context(&reader, dir, &open_store),
+        flags.source.timeline,
+        depth,
+    );
     let verified = verified.map_err(source::failure)?;
     let mut problems = verified.problems;
     for gap in verified.old_gaps {

@@ -4,9 +4,10 @@ use crate::Result;
 use crate::backup_cli::Backup;
 use crate::cli::Command;
 use ctl::Failure;
+use storage_engines::Engines;
 
 /// Fills in the location and the key of the backup, where the flags leave them open.
-pub(super) fn complete(command: &mut Command) -> Result {
+pub(super) fn complete(command: &mut Command, engines: Engines) -> Result {
     let source = match command {
         Command::Restore(flags) => &mut flags.source,
         Command::Backup(Backup::List(source)) => source,
@@ -17,7 +18,7 @@ pub(super) fn complete(command: &mut Command) -> Result {
         _ => return Ok(()),
     };
     if let Some(file) = &source.config_file {
-        let settings = crate::member::read_settings(Some(file))?;
+        let settings = crate::member::read_settings(Some(file), engines)?;
         if source.from.is_empty() {
             let missing = || Failure::error(format!("{file} has no backup destination; give --from"));
             source.from = settings.backup_destination.ok_or_else(missing)?;

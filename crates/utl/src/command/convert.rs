@@ -1,7 +1,7 @@
 //! `convert`: changes the storage engine of a stopped member.
 
 use super::revert::check_owner;
-use crate::directory::{Directory, in_use, open_store, wait};
+use crate::directory::{Directory, in_use, wait};
 use crate::{Result, cli, log, progress};
 use ctl::Failure;
 use data_dir::{DataDir, Disk, Error, Options, StoreOpener};
@@ -9,8 +9,9 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use storage::Backend;
+use storage_engines::Engines;
 
-pub fn run(flags: &cli::Convert, timeout: Duration) -> Result {
+pub fn run(flags: &cli::Convert, timeout: Duration, engines: Engines) -> Result {
     let (data_dir, engine) = (&flags.member.data_dir, flags.storage_backend);
     if !data_dir.join("member").is_dir() {
         let data_dir = data_dir.display();
@@ -18,7 +19,7 @@ pub fn run(flags: &cli::Convert, timeout: Duration) -> Result {
             "{data_dir} is not a data directory: it has no directory named member"
         )));
     }
-    if let Directory::Quorate(_) = Directory::find(data_dir)? {
+    if let Directory::Quorate(_) = Directory::find(data_dir, engines)? {
         check_owner(&data_dir.join("member"))?;
     }
     let filled = Arc::new(OnceLock::new());
@@ -35,7 +36,7 @@ pub fn run(flags: &cli::Convert, timeout: Duration) -> Result {
         let options = Options {
             data_dir: &data_dir,
             wal_dir: wal_dir.as_deref(),
-            open_store: Arc::new(open_store),
+            open_store: crate::engine::opener(engines),
             disk: Disk::default(),
         };
         let mut locked = &data_dir;

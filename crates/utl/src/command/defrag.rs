@@ -6,10 +6,11 @@ use crate::{Result, log, progress};
 use ctl::Failure;
 use std::path::Path;
 use std::time::Duration;
+use storage_engines::Engines;
 
-pub fn run(flags: &Defrag, timeout: Duration) -> Result {
+pub fn run(flags: &Defrag, timeout: Duration, engines: Engines) -> Result {
     let dir = &flags.data_dir;
-    defragment(dir, timeout).map_err(|failure| {
+    defragment(dir, timeout, engines).map_err(|failure| {
         let reason = failure.message.unwrap_or_default();
         Failure::error(format!(
             "Failed to defragment etcd data[{}] ({reason})",
@@ -18,10 +19,10 @@ pub fn run(flags: &Defrag, timeout: Duration) -> Result {
     })
 }
 
-fn defragment(dir: &Path, timeout: Duration) -> Result {
+fn defragment(dir: &Path, timeout: Duration, engines: Engines) -> Result {
     let shown = dir.display().to_string();
     log("info", "defragmenting", &[("path", &shown)]);
-    let (before, after) = match Directory::find(dir)? {
+    let (before, after) = match Directory::find(dir, engines)? {
         Directory::Etcd { database } => {
             let len = || std::fs::metadata(&database).map(|found| found.len()).unwrap_or(0);
             let before = len();

@@ -6,10 +6,11 @@ use crate::{Result, log, progress};
 use ctl::Failure;
 use startup::data_dir::check_log_for_downgrade;
 use std::time::Duration;
+use storage_engines::Engines;
 
-pub fn run(flags: &Downgrade, timeout: Duration) -> Result {
+pub fn run(flags: &Downgrade, timeout: Duration, engines: Engines) -> Result {
     let shown = flags.data_dir.display().to_string();
-    let Directory::Quorate(store) = Directory::find(&flags.data_dir)? else {
+    let Directory::Quorate(store) = Directory::find(&flags.data_dir, engines)? else {
         return Err(Failure::error(format!(
             "{shown} is a data directory of etcd: to convert it for another version of etcd, use quorateutl migrate"
         )));

@@ -10,8 +10,9 @@ use ctl::{Failure, write_out};
 use model::Revision;
 use std::path::Path;
 use std::time::Duration;
+use storage_engines::Engines;
 
-pub fn run(flags: &cli::HashKv, timeout: Duration, format: Format) -> Result {
+pub fn run(flags: &cli::HashKv, timeout: Duration, format: Format, engines: Engines) -> Result {
     let [path] = &flags.args[..] else {
         return Err(Failure::error(format!(
             "accepts 1 arg(s), received {}",
@@ -19,14 +20,14 @@ pub fn run(flags: &cli::HashKv, timeout: Duration, format: Format) -> Result {
         )));
     };
     must_exist(path)?;
-    let hash = hash(path, Revision(flags.rev), timeout)?;
+    let hash = hash(path, Revision(flags.rev), timeout, engines)?;
     write_out(&Report::HashKv(&hash).render(format)?)
 }
 
-fn hash(path: &Path, revision: Revision, timeout: Duration) -> Result<mvcc::HashKv> {
+fn hash(path: &Path, revision: Revision, timeout: Duration, engines: Engines) -> Result<mvcc::HashKv> {
     let file = match path.is_dir() {
         false => path.to_owned(),
-        true => match Directory::find(path)? {
+        true => match Directory::find(path, engines)? {
             Directory::Etcd { database } => database,
             Directory::Quorate(store) => {
                 return store.read(timeout, |backend| {

@@ -8,6 +8,7 @@ use ctl::Failure;
 use membership::Version;
 use std::path::Path;
 use std::time::Duration;
+use storage_engines::Engines;
 
 /// The oldest and the newest supported target version.
 const OLDEST: (u64, u64) = (3, 5);
@@ -17,9 +18,9 @@ const NEWEST_KNOWN: (u64, u64) = (Version::NEWEST.major as u64, Version::NEWEST.
 /// The first version of etcd that stores its version in the database.
 const WRITTEN_SINCE: (u64, u64) = (3, 6);
 
-pub fn run(flags: &cli::Migrate, timeout: Duration) -> Result {
+pub fn run(flags: &cli::Migrate, timeout: Duration, engines: Engines) -> Result {
     let target = parse(&flags.target_version)?;
-    match Directory::find(&flags.data_dir)? {
+    match Directory::find(&flags.data_dir, engines)? {
         Directory::Etcd { database } => migrate(&database, target, flags.force, timeout),
         Directory::Quorate(store) => {
             // Only to check that it is a valid store. There is nothing to change in it.

@@ -26,37 +26,38 @@ use crate::{ETCD_VERSION, Result};
 use ctl::print::Format;
 use ctl::{Failure, write_out};
 use std::path::Path;
+use storage_engines::Engines;
 
-pub fn run(mut cli: Cli) -> Result {
-    config_file::complete(&mut cli.command)?;
+pub fn run(mut cli: Cli, engines: Engines) -> Result {
+    config_file::complete(&mut cli.command, engines)?;
     let owners = Ownership::before(&cli.command);
     // A command that fails may have created files too.
-    dispatch(&cli).and(owners.iter().try_for_each(Ownership::restore))
+    dispatch(&cli, engines).and(owners.iter().try_for_each(Ownership::restore))
 }
 
-fn dispatch(cli: &Cli) -> Result {
+fn dispatch(cli: &Cli, engines: Engines) -> Result {
     let timeout = cli.global.timeout;
     let format = || Format::parse(&cli.global.write_out);
     match &cli.command {
         Command::Setup(flags) => crate::setup::run(flags),
-        Command::Defrag(flags) => defrag::run(flags, timeout),
-        Command::Hashkv(flags) => hash_kv::run(flags, timeout, format()?),
+        Command::Defrag(flags) => defrag::run(flags, timeout, engines),
+        Command::Hashkv(flags) => hash_kv::run(flags, timeout, format()?, engines),
         Command::Snapshot(Snapshot::Restore(flags)) => restore::run(flags, timeout),
         Command::Snapshot(Snapshot::Status(flags)) => status::run(flags, timeout, format),
-        Command::Restore(flags) => point_in_time::run(flags),
+        Command::Restore(flags) => point_in_time::run(flags, engines),
         Command::Backup(Backup::List(source)) => backup::list(source, format()?),
-        Command::Backup(Backup::Verify(flags)) => backup::verify(flags),
-        Command::Backup(Backup::RestorePrefix(flags)) => restore_prefix::run(flags),
+        Command::Backup(Backup::Verify(flags)) => backup::verify(flags, engines),
+        Command::Backup(Backup::RestorePrefix(flags)) => restore_prefix::run(flags, engines),
         Command::Backup(Backup::Init(flags)) => init::run(flags),
         Command::Backup(Backup::Prune(flags)) => prune::run(flags),
         Command::Backup(Backup::Snapshot(flags)) => request_snapshot::run(flags),
         Command::Backup(Backup::Choose(flags)) => backup::choose(flags),
-        Command::Member(command) => crate::member::run(command, timeout),
-        Command::Migrate(flags) => migrate::run(flags, timeout),
-        Command::Downgrade(flags) => downgrade::run(flags, timeout),
-        Command::Revert(flags) => revert::run(flags, timeout),
-        Command::Convert(flags) => convert::run(flags, timeout),
-        Command::Passwd(flags) => passwd::run(flags),
+        Command::Member(command) => crate::member::run(command, timeout, engines),
+        Command::Migrate(flags) => migrate::run(flags, timeout, engines),
+        Command::Downgrade(flags) => downgrade::run(flags, timeout, engines),
+        Command::Revert(flags) => revert::run(flags, timeout, engines),
+        Command::Convert(flags) => convert::run(flags, timeout, engines),
+        Command::Passwd(flags) => passwd::run(flags, engines),
         Command::SplitBrain(command) => split_brain::run(command, format()?),
         Command::Version => {
             let (major_minor, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));
@@ -70,7 +71,7 @@ fn dispatch(cli: &Cli) -> Result {
             }
             write_out(text.as_bytes())
         }
-        Command::Completion(flags) => completion::run(flags),
+        Command::Completion(flags) => completion::run(flags, engines),
     }
 }
 

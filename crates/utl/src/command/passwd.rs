@@ -5,9 +5,10 @@ use crate::cli::Passwd;
 use crate::directory::Directory;
 use ctl::{Failure, write_out};
 use std::io::IsTerminal;
+use storage_engines::Engines;
 
-pub fn run(flags: &Passwd) -> Result {
-    if let Directory::Etcd { .. } = Directory::find(&flags.data_dir)? {
+pub fn run(flags: &Passwd, engines: Engines) -> Result {
+    if let Directory::Etcd { .. } = Directory::find(&flags.data_dir, engines)? {
         let shown = flags.data_dir.display();
         return Err(Failure::error(format!(
             "{shown} is a data directory of etcd: start Quorate on it first"

@@ -2,13 +2,13 @@
 
 use super::restore;
 use crate::backup_cli::PointInTime;
-use crate::directory::Engine;
 use crate::{Result, log, progress, source};
 use ctl::Failure;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use storage_engines::Engines;
 
-pub fn run(flags: &PointInTime) -> Result {
+pub fn run(flags: &PointInTime, engines: Engines) -> Result {
     let request = source::request(&flags.source, &flags.point)?;
     match (&flags.output, flags.member.changed_flag()) {
         (None, _) => restore::check(&flags.member)?,
@@ -38,7 +38,7 @@ pub fn run(flags: &PointInTime) -> Result {
         let replay = source::replay_with(&flags.source, &request, temporary.path(), &create)?;
         return restore::from_replay(replay, &flags.member);
     };
-    let replay = source::replay(&flags.source, &request, temporary.path(), Engine::DEFAULT)?;
+    let replay = source::replay(&flags.source, &request, temporary.path(), engines)?;
 
     let snapshot = temporary.path().join("snapshot.db");
     let mut file = std::fs::OpenOptions::new()

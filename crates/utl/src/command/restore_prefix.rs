@@ -3,7 +3,6 @@
 mod snapshot;
 
 use crate::backup_cli::{Connection, RestorePrefix};
-use crate::directory::Engine;
 use crate::{Result, log, source};
 use bytes::Bytes;
 use client::{Client, Tls};
@@ -14,9 +13,10 @@ use restore_prefix::{Action, Cluster, Neighbours, Policy, RunError};
 use std::collections::BTreeMap;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+use storage_engines::Engines;
 use tokio::runtime::Runtime;
 
-pub fn run(flags: &RestorePrefix) -> Result {
+pub fn run(flags: &RestorePrefix, engines: Engines) -> Result {
     let [prefix] = &flags.args[..] else {
         return Err(Failure::arguments(
             "backup restore-prefix requires exactly one argument",
@@ -53,7 +53,7 @@ pub fn run(flags: &RestorePrefix) -> Result {
         });
     };
     let temporary = source::temporary_dir(flags.temp_dir.as_deref())?;
-    let replay = source::replay(&flags.source, &request, temporary.path(), Engine::DEFAULT)?;
+    let replay = source::replay(&flags.source, &request, temporary.path(), engines)?;
     if cluster_id != replay.timeline().cluster {
         let (own, other) = (
             format!("{cluster_id:x}"),

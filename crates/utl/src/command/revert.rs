@@ -1,23 +1,23 @@
 //! `revert`: converts the data directory of a stopped member so that etcd continues as the same member.
 
-use crate::directory::{Directory, in_use, open_store, wait};
+use crate::directory::{Directory, in_use, wait};
 use crate::{Result, cli, log, progress};
 use ctl::Failure;
 use data_dir::{DataDir, Disk, Error, Options};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
+use storage_engines::Engines;
 
-pub fn run(flags: &cli::Revert, timeout: Duration) -> Result {
-    if let Directory::Quorate(_) = Directory::find(&flags.data_dir)? {
+pub fn run(flags: &cli::Revert, timeout: Duration, engines: Engines) -> Result {
+    if let Directory::Quorate(_) = Directory::find(&flags.data_dir, engines)? {
         check_owner(&flags.data_dir.join("member"))?;
     }
     let options = Options {
         data_dir: &flags.data_dir,
         wal_dir: flags.wal_dir.as_deref(),
-        open_store: Arc::new(open_store),
+        open_store: crate::engine::opener(engines),
         disk: Disk::default(),
     };
     let reverted = wait(timeout, || {

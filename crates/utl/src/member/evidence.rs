@@ -96,7 +96,7 @@ impl Evidence {
             self.note(revision.0.saturating_add(read_log(dirs)?.entries.len() as i64));
             return Ok(());
         }
-        let mut stopped = Stopped::open(dirs, &machine.dirs.staged().data)?;
+        let mut stopped = Stopped::open(dirs, &machine.dirs.staged().data, machine.engines)?;
         self.note(stopped.state.revision().0);
         stopped.catch_up(&read_log(dirs)?)?;
         self.note(stopped.state.revision().0);

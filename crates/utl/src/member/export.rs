@@ -10,6 +10,7 @@ use membership::Version;
 use std::fs::{self, File};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use storage_engines::Engines;
 
 pub(super) fn run(flags: &Export, machine: &Machine) -> Result {
     let [output] = &flags.args[..] else {
@@ -27,7 +28,7 @@ pub(super) fn run(flags: &Export, machine: &Machine) -> Result {
     let work = PathBuf::from(work);
     let _ = fs::remove_dir_all(&work);
     create_dir(&work).map_err(at(&work))?;
-    let summary = export(&dirs, &work, output);
+    let summary = export(&dirs, &work, output, machine.engines);
     let removed = fs::remove_dir_all(&work).map_err(at(&work));
     write_out(summary?.as_bytes()).and(removed)
 }
@@ -59,8 +60,8 @@ fn select(present: &Dirs, previous: Option<&Previous>) -> Result<Dirs> {
 }
 
 /// Writes the snapshot, and returns a summary.
-fn export(dirs: &Dirs, work: &Path, output: &Path) -> Result<String> {
-    let mut stopped = Stopped::open(dirs, work)?;
+fn export(dirs: &Dirs, work: &Path, output: &Path, engines: Engines) -> Result<String> {
+    let mut stopped = Stopped::open(dirs, work, engines)?;
     stopped.catch_up(&read_log(dirs)?)?;
     let (state, applied) = (&stopped.state, stopped.state.applied());
     // etcd 3.5 has no storage version.

@@ -13,12 +13,14 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use storage_engines::Engines;
 
 /// The member on this machine.
 pub(super) struct Machine {
     pub config: Settings,
     pub dirs: Dirs,
     pub timeout: Duration,
+    pub engines: Engines,
 }
 
 /// Returns a function that adds a path to an error.
@@ -27,8 +29,8 @@ pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> Failure {
 }
 
 impl Machine {
-    pub(crate) fn load(flags: &cli::Settings, timeout: Duration) -> Result<Machine> {
-        let config = settings::read(flags.config_file.as_deref())?;
+    pub(crate) fn load(flags: &cli::Settings, timeout: Duration, engines: Engines) -> Result<Machine> {
+        let config = settings::read(flags.config_file.as_deref(), engines)?;
         let data = resolve(&config.data_dir)?;
         let wal = match config.wal_dir.strip_prefix(config.data_dir.join("member")) {
             Ok(rest) => data.join("member").join(rest),
@@ -38,6 +40,7 @@ impl Machine {
             config,
             dirs: Dirs { data, wal },
             timeout,
+            engines,
         })
     }
 

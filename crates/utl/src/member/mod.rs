@@ -32,13 +32,14 @@ use ctl::{Failure, write_out};
 use data_dir::handoff;
 use machine::Machine;
 use std::time::Duration;
+use storage_engines::Engines;
 
-pub(crate) fn run(command: &Member, timeout: Duration) -> Result {
+pub(crate) fn run(command: &Member, timeout: Duration, engines: Engines) -> Result {
     match command {
-        Member::Restore(flags) => restore::run(flags, &Machine::load(&flags.settings, timeout)?),
-        Member::Export(flags) => export::run(flags, &Machine::load(&flags.settings, timeout)?),
-        Member::Force(flags) => force(flags, &Machine::load(&flags.settings, timeout)?),
-        Member::SetAside(settings) => set_aside(&Machine::load(settings, timeout)?),
+        Member::Restore(flags) => restore::run(flags, &Machine::load(&flags.settings, timeout, engines)?),
+        Member::Export(flags) => export::run(flags, &Machine::load(&flags.settings, timeout, engines)?),
+        Member::Force(flags) => force(flags, &Machine::load(&flags.settings, timeout, engines)?),
+        Member::SetAside(settings) => set_aside(&Machine::load(settings, timeout, engines)?),
     }
 }
 
@@ -53,7 +54,7 @@ fn set_aside(machine: &Machine) -> Result {
 fn force(flags: &cli::Force, machine: &Machine) -> Result {
     let dirs = &machine.dirs;
     handoff::check_no_swap(&dirs.data).map_err(Failure::error)?;
-    if let Directory::Etcd { .. } = Directory::find(&dirs.data)? {
+    if let Directory::Etcd { .. } = Directory::find(&dirs.data, machine.engines)? {
         return Err(Failure::error(format!(
             "{dirs} belongs to etcd; run `member export` and `member restore`, or start with --force-new-cluster"
         )));

@@ -1,9 +1,10 @@
 //! The settings of a member that a recovery needs, read with the server's own parser.
 
 use crate::Result;
-use crate::directory::Engine;
+use crate::engine::Engine;
 use ctl::Failure;
 use std::path::PathBuf;
+use storage_engines::Engines;
 
 pub(crate) struct Settings {
     pub name: String,
@@ -22,7 +23,7 @@ pub(crate) struct Settings {
 
 /// Reads a configuration file, or else the `ETCD_` variables.
 #[cfg(target_os = "linux")]
-pub(crate) fn read(file: Option<&str>) -> Result<Settings> {
+pub(crate) fn read(file: Option<&str>, engines: Engines) -> Result<Settings> {
     use config::command_line::{self, CommandLineError, Request};
     let failed = |error| match error {
         CommandLineError::Usage(error) => Failure::error(error),
@@ -43,20 +44,17 @@ pub(crate) fn read(file: Option<&str>) -> Result<Settings> {
         None if variables.iter().any(names_data) => (None, variables),
         _ => return Err(missing()),
     };
-    let Request::Run(config) = command_line::parse(flag, variables).map_err(failed)? else {
+    let Request::Run(config) = command_line::parse_with(flag, variables, engines).map_err(failed)? else {
         return Err(missing());
     };
     let has_list = matches!(config.discovery, config::discover::Source::Flag);
+    let name = config.engine().name();
+    let keeps_no_data = || {
+        let others = engines.alternatives_to(config.engine());
+        Failure::error(format!("the {name} engine keeps no data; choose {others}"))
+    };
     Ok(Settings {
-        engine: match config.storage.engine {
-            config::Engine::RocksDb => Engine::RocksDb,
-            config::Engine::Fjall => Engine::Fjall,
-            config::Engine::Memory => {
-                return Err(Failure::error(
-                    "the memory engine keeps no data; choose rocksdb or fjall",
-                ));
-            }
-        },
+        engine: Engine::named(name, engines).ok_or_else(keeps_no_data)?,
         wal_dir: config.log_dir(),
         peer_urls: config::address::texts(&config.advertise_peer),
         backup_destination: config.backup.as_ref().map(|backup| backup.location.to_string()),
@@ -71,7 +69,7 @@ pub(crate) fn read(file: Option<&str>) -> Result<Settings> {
 }
 
 #[cfg(not(target_os = "linux"))]
-pub(crate) fn read(_file: Option<&str>) -> Result<Settings> {
+pub(crate) fn read(_file: Option<&str>, _engines: Engines) -> Result<Settings> {
     Err(Failure::error(
         "members run only on Linux; run this command on the member's machine",
     ))

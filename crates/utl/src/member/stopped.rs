@@ -4,7 +4,7 @@
 
 use super::machine::at;
 use super::swap::Dirs;
-use crate::directory::{Engine, open_store};
+use crate::engine::Engine;
 use crate::{Result, progress, shadow};
 use apply::{Client, StateMachine};
 use backup::BboltReader;
@@ -14,6 +14,7 @@ use model::{ClusterId, LogIndex, MemberId, Term};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use storage_engines::Engines;
 use tempfile::TempDir;
 
 /// A temporary stand-in for the data of a member. The member's own files stay unchanged.
@@ -36,10 +37,12 @@ pub(super) fn read_log(dirs: &Dirs) -> Result<wal::Recovered> {
 
 impl Stopped {
     /// Opens the store, or imports etcd's database, with temporary files in `work`.
-    pub(crate) fn open(dirs: &Dirs, work: &Path) -> Result<Stopped> {
+    pub(crate) fn open(dirs: &Dirs, work: &Path, engines: Engines) -> Result<Stopped> {
         let dir = tempfile::tempdir_in(work).map_err(at(work))?;
         let backend = if let Some(path) = backup::etcd_database(&dirs.data).map_err(at(&dirs.data))? {
-            let backend = Engine::DEFAULT.open(dir.path()).map_err(Failure::error)?;
+            let backend = Engine::temporary(engines)
+                .open(dir.path())
+                .map_err(Failure::error)?;
             let database = BboltReader::open(&path).map_err(Failure::error)?;
             let database = database.with_progress(progress::bar("loading"));
             database
@@ -49,8 +52,9 @@ impl Stopped {
         } else {
             let store = data_dir::current_store(&dirs.data).map_err(Failure::error)?;
             let store = store.ok_or_else(|| Failure::error(format!("{dirs} has no data")))?;
-            shadow::fill(&store, dir.path()).map_err(at(&store))?;
-            open_store(dir.path()).map_err(Failure::error)?
+            let engine = Engine::of(&store, engines).map_err(Failure::error)?;
+            shadow::fill(&store, dir.path(), engine).map_err(at(&store))?;
+            engine.open(dir.path()).map_err(Failure::error)?
         };
         let options = apply::Options {
             cluster: ClusterId(0),

@@ -10,6 +10,7 @@ use crate::value;
 use std::ffi::OsString;
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
+use storage_engines::Engines;
 
 /// The version of etcd that this server is compatible with, and reports to clients.
 pub const ETCD_VERSION: &str = "3.7.1";
@@ -110,20 +111,30 @@ pub fn parse(
     args: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Request, CommandLineError> {
-    let (settings, stray) = match Settings::from_args(args) {
+    parse_with(args, environment, Engines::built_in())
+}
+
+/// Like [`parse`], for a program with these engines.
+#[doc(hidden)]
+pub fn parse_with(
+    args: impl IntoIterator<Item = String>,
+    environment: impl IntoIterator<Item = (String, String)>,
+    engines: Engines,
+) -> Result<Request, CommandLineError> {
+    let (settings, stray) = match Settings::from_args_with(args, engines) {
         Ok(parsed) => parsed,
-        Err(UsageError::Help) => return Ok(Request::Print(help::long())),
-        Err(UsageError::ShortHelp) => return Ok(Request::Print(help::short())),
+        Err(UsageError::Help) => return Ok(Request::Print(help::long(engines))),
+        Err(UsageError::ShortHelp) => return Ok(Request::Print(help::short(engines))),
         Err(error) => return Err(CommandLineError::Usage(error)),
     };
     let refuse = |reason: String| Err(CommandLineError::Settings(reason));
     let stray: Vec<&str> = stray.iter().map(String::as_str).collect();
     match stray[..] {
         [] => {}
-        ["help"] => return Ok(Request::Print(help::long())),
-        ["man"] => return Ok(Request::Print(manual::page())),
+        ["help"] => return Ok(Request::Print(help::long(engines))),
+        ["man"] => return Ok(Request::Print(manual::page(engines))),
         ["completion", ref shells @ ..] => {
-            return match grammar::completion(&shells.join(" ")) {
+            return match grammar::completion(&shells.join(" "), engines) {
                 Some(script) => Ok(Request::Print(script)),
                 None => refuse(format!(
                     "quorate completion needs one shell: {}",
@@ -199,6 +210,39 @@ mod tests {
         };
         assert!(text.starts_with("etcd Version: 3.7.1\n"));
         assert_eq!(text.lines().count(), 4);
+    }
+
+    #[test]
+    fn an_added_engine_is_a_choice_wherever_the_built_in_ones_are() {
+        let engines = Engines::built_in().with("own", |_, _| unreachable!()).unwrap();
+        let parsed = |line: &str, variable: &str| {
+            let variables = [(variable.to_owned(), "own".to_owned())];
+            match parse_with(line.split_whitespace().map(str::to_owned), variables, engines) {
+                Ok(Request::Run(config)) => config.engine().name().to_owned(),
+                Ok(Request::Print(text)) | Err(CommandLineError::Settings(text)) => text,
+                Err(CommandLineError::Usage(error)) => error.to_string(),
+            }
+        };
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "storage: {backend: own}").unwrap();
+        assert_eq!(
+            parsed(&format!("--config-file={}", file.path().display()), ""),
+            "own"
+        );
+        assert_eq!(parsed("--storage-backend=Own", ""), "own");
+        assert_eq!(parsed("", "ETCD_STORAGE_BACKEND"), "own");
+        assert_eq!(parsed("--storage-backend=own", "ETCD_STORAGE_BACKEND"), "own");
+        assert_eq!(parsed("--storage-backend=fjall", ""), "fjall");
+        assert_eq!(parsed("", ""), "rocksdb");
+        assert!(parsed("--storage-backend=other", "").ends_with("one of rocksdb, fjall, memory, own"));
+        for (line, text) in [
+            ("--help", "memory|own"),
+            ("man", "memory|own"),
+            ("completion bash", "memory own"),
+        ] {
+            assert!(parsed(line, "").contains(text), "{line}");
+        }
+        assert!(error("--storage-backend=own", &[]).ends_with("one of rocksdb, fjall, memory"));
     }
 
     #[test]

@@ -5,11 +5,12 @@
 use super::commands::COMMANDS;
 use crate::flag::{FLAGS, Flag, Kind, Support};
 use clap::{Arg, ArgAction, Command, ValueHint};
+use storage_engines::Engines;
 
 /// Returns a command with those of `flags` that have an effect.
-pub fn with_flags(flags: &[Flag]) -> Command {
+pub fn with_flags(flags: &[Flag], engines: Engines) -> Command {
     let flags = flags.iter().filter(|flag| flag.support == Support::Full);
-    Command::new("quorate").args(flags.map(argument))
+    Command::new("quorate").args(flags.map(|flag| argument(&flag.for_engines(engines))))
 }
 
 fn argument(flag: &Flag) -> Arg {
@@ -42,11 +43,11 @@ fn subcommand(command: &super::commands::Command) -> Command {
 }
 
 /// Returns the completion script for a shell, if it is one of [`super::commands::SHELLS`].
-pub fn completion(shell: &str) -> Option<String> {
+pub fn completion(shell: &str, engines: Engines) -> Option<String> {
     let shell: clap_complete::Shell = super::commands::SHELLS
         .contains(&shell)
         .then(|| shell.parse().ok())??;
-    let mut grammar = with_flags(FLAGS)
+    let mut grammar = with_flags(FLAGS, engines)
         .subcommands(COMMANDS.iter().map(subcommand))
         .disable_help_subcommand(true);
     let mut script = Vec::new();
@@ -71,7 +72,7 @@ mod tests {
         let script = format!(
             "{}\nCOMP_WORDS=('{}'); COMP_CWORD={}; _quorate quorate '{current}' '{previous}' 2>/dev/null\n\
      printf '%s\\n' \"${{COMPREPLY[@]}}\"",
-            completion("bash").expect("bash has a script"),
+            completion("bash", Engines::built_in()).expect("bash has a script"),
             line.join("' '"),
             words.len()
         );
@@ -87,11 +88,11 @@ mod tests {
     fn only_the_documented_shells_have_scripts() {
         for shell in crate::commands::SHELLS {
             assert!(
-                completion(shell).is_some_and(|script| script.contains("data-dir")),
+                completion(shell, Engines::built_in()).is_some_and(|script| script.contains("data-dir")),
                 "{shell}"
             );
         }
-        assert_eq!(completion("elvish"), None);
+        assert_eq!(completion("elvish", Engines::built_in()), None);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use crate::cli::command_line::{ETCD_VERSION, VERSION};
 use crate::cli::commands::COMMANDS;
 use crate::flag::{FLAGS, Flag, Support};
 use std::fmt::Write;
+use storage_engines::Engines;
 
 /// Maximum line length.
 const WIDTH: usize = 100;
@@ -33,17 +34,17 @@ pub const CLUSTER: &[&str] = &[
 ];
 
 /// Returns the short help text: examples and the most important flags.
-pub fn short() -> String {
+pub fn short(engines: Engines) -> String {
     let mut text = start();
     if let Some(group) = groups().next() {
-        write_group(&mut text, group);
+        write_group(&mut text, group, engines);
     }
     text.push_str("\nRun 'quorate --help' to see all flags.\n");
     text
 }
 
 /// Returns the full help text: examples and all flags.
-pub fn long() -> String {
+pub fn long(engines: Engines) -> String {
     let mut text = start();
     text.push_str(
         "\nUse --flag VALUE or --flag=VALUE, and --flag=false to turn a flag off. Defaults are in brackets.\n\
@@ -51,7 +52,7 @@ pub fn long() -> String {
          You can also set flags with environment variables, such as ETCD_DATA_DIR for --data-dir.\n",
     );
     for group in groups() {
-        write_group(&mut text, group);
+        write_group(&mut text, group, engines);
     }
     for (title, support) in [
         ("Accepted for etcd compatibility, but ignored", Support::NoEffect),
@@ -99,10 +100,10 @@ fn start() -> String {
     text
 }
 
-fn write_group(text: &mut String, group: &[Flag]) {
+fn write_group(text: &mut String, group: &[Flag], engines: Engines) {
     let _ = writeln!(text, "\n{}:", group[0].group);
     for flag in group.iter().filter(|flag| flag.support == Support::Full) {
-        let left = format!("--{} {}", flag.name, flag.placeholder());
+        let left = format!("--{} {}", flag.name, flag.for_engines(engines).placeholder());
         write_entry(text, left.trim_end(), &flag.description());
     }
 }
@@ -145,18 +146,22 @@ mod tests {
 
     #[test]
     fn help_fits_into_100_columns_and_its_first_part_on_one_screen() {
-        for text in [short(), long()] {
+        for text in [short(Engines::built_in()), long(Engines::built_in())] {
             for line in text.lines() {
                 assert!(line.chars().count() <= WIDTH, "{line}");
                 assert!(!line.ends_with(' '), "{line:?}");
             }
         }
-        assert!(short().lines().count() <= 40, "{}", short());
+        assert!(
+            short(Engines::built_in()).lines().count() <= 40,
+            "{}",
+            short(Engines::built_in())
+        );
     }
 
     #[test]
     fn help_names_every_flag() {
-        let text = long();
+        let text = long(Engines::built_in());
         for flag in FLAGS {
             let name = format!("--{}", flag.name);
             let mut words = text.split_whitespace();

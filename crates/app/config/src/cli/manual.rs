@@ -7,6 +7,7 @@ use crate::cli::help::{CLUSTER, EXAMPLES, groups, names};
 use crate::flag::Support;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
+use storage_engines::Engines;
 
 const ENVIRONMENT: &[(&str, &str)] = &[
     (
@@ -46,7 +47,7 @@ const FILES: &[(&str, &str)] = &[
 ];
 
 /// Returns the page in roff, for `man -l` and for packages.
-pub fn page() -> String {
+pub fn page(engines: Engines) -> String {
     let description = format!(
         "quorate runs one member of a cluster. A cluster usually has three or five members, and is available while \
          a majority of them are running. A single member also works.\n\n\
@@ -54,7 +55,7 @@ pub fn page() -> String {
          for etcd work unchanged.\n\n\
          Use --flag VALUE or --flag=VALUE, and --flag=false to turn a flag off. Defaults are in brackets."
     );
-    let command = with_flags(&[])
+    let command = with_flags(&[], engines)
         .about("distributed key-value store with etcd's v3 API")
         .long_about(description)
         .override_usage("quorate [FLAGS]\nquorate COMMAND");
@@ -80,7 +81,7 @@ pub fn page() -> String {
     for group in groups() {
         // clap's own headings are in capitals, which would misspell the flags in them.
         let heading = Roff::new().control("SS", [group[0].group]).to_roff();
-        let man = Man::new(with_flags(group).disable_help_flag(true));
+        let man = Man::new(with_flags(group, engines).disable_help_flag(true));
         page += &render(|out| man.render_options_section(out)).replace(".SH OPTIONS\n", &heading);
     }
 
@@ -128,7 +129,7 @@ mod tests {
 
     #[test]
     fn the_page_contains_every_flag_and_only_known_requests() {
-        let page = page();
+        let page = page(Engines::built_in());
         for flag in crate::flag::FLAGS {
             assert!(
                 page.contains(&format!("--{}", flag.name).replace('-', "\\-")),

@@ -38,11 +38,7 @@ pub fn space(values: &Values) -> Result<node::SpaceOptions, SettingsError> {
 
 pub fn storage(values: &Values) -> Storage {
     Storage {
-        engine: match &*values.storage_backend {
-            "fjall" => Engine::Fjall,
-            "memory" => Engine::Memory,
-            _ => Engine::RocksDb,
-        },
+        engine: Engine::named(&values.storage_backend),
         memory_bytes: values.storage_memory_bytes,
     }
 }
@@ -99,11 +95,12 @@ pub fn backup(values: &Values) -> Result<Option<Backup>, SettingsError> {
     }))
 }
 
-pub fn restore_on_start(values: &Values) -> Result<bool, SettingsError> {
+pub fn restore_on_start(values: &Values, engines: storage_engines::Engines) -> Result<bool, SettingsError> {
+    let engine = engines.find(&values.storage_backend);
     let has_service = !values.discovery.is_empty() || !values.discovery_endpoints.is_empty();
     let missing = match values.backup_restore_on_start {
         true if values.backup_destination.is_empty() => "--backup-destination",
-        true if values.storage_backend == "memory" => "a --storage-backend with files",
+        true if engine.is_some_and(|engine| !engine.is_durable()) => "a --storage-backend with files",
         true if has_service => "--initial-cluster or --discovery-srv, not a discovery service",
         is_on => return Ok(is_on),
     };

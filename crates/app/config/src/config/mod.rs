@@ -2,6 +2,7 @@
 
 mod checks;
 mod derived;
+mod engine;
 #[cfg(test)]
 mod tests;
 mod warnings;
@@ -18,6 +19,8 @@ use crate::value;
 use gateway::client_limits::{self, Limits};
 use std::path::PathBuf;
 use std::time::Duration;
+
+pub use engine::Engine;
 
 /// The configuration of a member.
 #[derive(Clone, Debug)]
@@ -167,8 +170,9 @@ pub struct Config {
     pub features: Features,
     /// Distributed tracing, if it is enabled.
     pub tracing: Option<Tracing>,
-    /// Storage engine.
+    /// Storage engine. If the settings name one that the program has added, `storage.engine` has no effect.
     pub storage: Storage,
+    engines: engine::Selection,
     /// Continuous backup, if there is a destination.
     pub backup: Option<Backup>,
     /// Members that all start empty found the cluster from the backup.
@@ -213,17 +217,6 @@ pub struct Backup {
     pub retention: Duration,
     /// File with the encryption key.
     pub key_file: Option<PathBuf>,
-}
-
-/// Available storage engines.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Engine {
-    /// The default.
-    RocksDb,
-    /// Written in Rust.
-    Fjall,
-    /// Loses all data when the process ends: for tests and throwaway clusters.
-    Memory,
 }
 
 /// Automatic compaction by the leader.
@@ -336,9 +329,10 @@ impl Config {
             force_new_cluster: values.force_new_cluster,
             features: Features::parse(&settings.feature_gates())?,
             storage: derived::storage(&values),
+            engines: engine::Selection::of(settings),
             tracing: Tracing::from_settings(settings)?,
             backup: derived::backup(&values)?,
-            restore_on_start: derived::restore_on_start(&values)?,
+            restore_on_start: derived::restore_on_start(&values, settings.engines)?,
             audit: audit(settings, &values),
             limits: settings.listed_clients.options(limits(&values)),
             rpc_threads: values.rpc_threads as usize,

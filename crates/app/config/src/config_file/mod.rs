@@ -11,6 +11,7 @@ mod yaml;
 use crate::flag::{self, FLAGS, Flag, Kind, obsolete};
 use crate::settings::{Settings, SettingsError};
 use crate::value;
+use storage_engines::Engines;
 use yaml::{Entry, Node};
 
 pub use yaml::decode;
@@ -42,11 +43,12 @@ const ALIASES: &[(&str, &str)] = &[
 ];
 
 /// Reads a file's text.
-pub fn parse(text: &str) -> Result<Settings, SettingsError> {
+pub fn parse(text: &str, engines: Engines) -> Result<Settings, SettingsError> {
     let mut documents = yaml::documents(text).into_iter();
     let first = documents.next().unwrap_or(Ok(Node::Null));
     let first = first.map_err(|error| SettingsError(format!("not valid YAML: {error}{}", pasted(text))))?;
     let mut reader = Reader::default();
+    reader.settings.engines = engines;
     match &first {
         Node::Null => {}
         Node::Map(entries) => reader.read_group("", entries).map_err(SettingsError)?,

@@ -6,6 +6,10 @@ fn warnings(yaml: &str) -> Vec<String> {
         .warnings
 }
 
+fn parse(text: &str) -> Result<Settings, SettingsError> {
+    Settings::from_yaml(text)
+}
+
 #[test]
 fn keys_can_be_grouped_and_values_can_be_lists() {
     let yaml = "name: n\nlisten-client-urls: [http://a:1, http://b:2]\nstorage:\n  backend: memory\n\

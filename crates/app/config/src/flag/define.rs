@@ -15,7 +15,7 @@ pub use pastey::paste;
 #[macro_export]
 macro_rules! flags {
     ($($group:literal {
-        $($name:literal $kind:ident $(($words:expr))?, $value:literal, $default:literal $(at $key:literal)?
+        $($name:literal $kind:ident $(($words:expr))?, $value:literal, $default:tt $(at $key:literal)?
             => $support:ident, $help:literal;)*
     })*) => {
         /// All flags, group by group, in the order in which help prints them.

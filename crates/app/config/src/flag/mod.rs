@@ -8,6 +8,7 @@ pub(crate) mod obsolete;
 mod table;
 
 use std::borrow::Cow;
+use storage_engines::Engines;
 pub use table::{FLAGS, Values};
 
 /// The form of a flag's value.
@@ -77,6 +78,15 @@ impl Flag {
             true => self.help.to_owned(),
             false => format!("{} [{}]", self.help, self.default),
         }
+    }
+
+    /// Returns the flag as a program with these engines has it.
+    pub(crate) fn for_engines(&self, engines: Engines) -> Flag {
+        let kind = match self.name {
+            "storage-backend" => Kind::Word(engines.names()),
+            _ => self.kind,
+        };
+        Flag { kind, ..*self }
     }
 
     /// Returns whether the value is the path of a file or a directory.

@@ -1,6 +1,8 @@
 //! The table of flags, most important first. Names, defaults and file keys are etcd's (etcd server/embed/config.go), so
 //! that a unit file written for etcd starts Quorate; groups and descriptions are ours.
 
+use storage_engines::{BUILT_IN_NAMES, DEFAULT_NAME};
+
 flags! {
     "Member" {
         "name" Text, "NAME", "default" => Full,
@@ -303,7 +305,7 @@ flags! {
     "Storage and tuning" {
         "storage-memory-bytes" Unsigned, "BYTES", "0" at "storage.memory-bytes" => Full,
             "Memory limit for caches and unflushed writes [up to 25% of memory]";
-        "storage-backend" Word(&["rocksdb", "fjall", "memory"]), "", "rocksdb" at "storage.backend" => Full,
+        "storage-backend" Word(BUILT_IN_NAMES), "", DEFAULT_NAME at "storage.backend" => Full,
             "Storage engine. `memory` loses all data when the process exits";
         "wal-dir" Text, "DIR", "" => Full,
             "Directory for the Raft log [DATA-DIR/member/wal]";

@@ -15,16 +15,17 @@ mod rules;
 mod volume;
 
 use std::process::ExitCode;
+use storage_engines::Engines;
 use tracing::error;
 
 /// Runs the command; `args` are the arguments after `chart`.
-pub(crate) fn run(args: &[String]) -> ExitCode {
+pub(crate) fn run(args: &[String], engines: Engines) -> ExitCode {
     if let Ok(log) = logging::Options::new("info", "json", vec!["default".into()]) {
         let _ = logging::init(&log);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let result = runtime.map_err(|error| error.to_string()).and_then(|runtime| {
-        let result = runtime.block_on(dispatch(args));
+        let result = runtime.block_on(dispatch(args, engines));
         // A DNS lookup cannot be canceled.
         runtime.shutdown_background();
         result
@@ -35,11 +36,11 @@ pub(crate) fn run(args: &[String]) -> ExitCode {
     })
 }
 
-async fn dispatch(args: &[String]) -> Result<ExitCode, String> {
+async fn dispatch(args: &[String], engines: Engines) -> Result<ExitCode, String> {
     match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         // Fails with older images, which is how the chart's scripts recognize them.
         Some(("check", [])) => {}
-        Some(("start", settings)) => return pod::run(settings).await,
+        Some(("start", settings)) => return pod::run(settings, engines).await,
         Some(("pre-stop", [])) => hooks::pre_stop().await?,
         Some(("scale-down", [])) => hooks::scale_down().await?,
         _ => {

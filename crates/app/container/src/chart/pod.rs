@@ -19,6 +19,7 @@ use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitCode, ExitStatus};
 use std::time::Duration;
+use storage_engines::Engines;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -34,6 +35,7 @@ pub(super) struct Pod {
     pub release: Release,
     number: u32,
     flags: Flags,
+    engines: Engines,
     /// A directory that survives a restart of the container, and is deleted with the pod.
     dir: Volume,
     pub name: String,
@@ -44,9 +46,9 @@ pub(super) struct Pod {
 }
 
 /// Runs until the pod is stopped or the server fails. `settings` are flags for the server.
-pub(super) async fn run(settings: &[String]) -> Result<ExitCode, String> {
+pub(super) async fn run(settings: &[String], engines: Engines) -> Result<ExitCode, String> {
     let mut signals = Signals::catch().map_err(|error| format!("cannot catch signals: {error}"))?;
-    let pod = Pod::from_environment(settings)?;
+    let pod = Pod::from_environment(settings, engines)?;
     // The hook also runs before a failed liveness probe restarts the container.
     pod.dir.remove(TERMINATING)?;
     let result = tokio::select! {
@@ -71,7 +73,7 @@ fn variables() -> Vec<(String, String)> {
 }
 
 impl Pod {
-    fn from_environment(settings: &[String]) -> Result<Pod, String> {
+    fn from_environment(settings: &[String], engines: Engines) -> Result<Pod, String> {
         let release = cluster::release()?;
         let number = cluster::own_pod(&release)?;
         let mut flags = Flags::new(settings, &variables(), optional("MEMORY_REQUEST")?);
@@ -92,6 +94,7 @@ impl Pod {
             release,
             number,
             flags,
+            engines,
         })
     }
 
@@ -281,7 +284,7 @@ impl Pod {
                 .any(|ignored| **ignored == *name)
         };
         let variables = command_line::environment(std::env::vars_os().filter(|(name, _)| is_used(name)))?;
-        command_line::parse(flags.to_vec(), variables)
+        command_line::parse_with(flags.to_vec(), variables, self.engines)
     }
 
     pub(super) fn start_server(&self, flags: &[String]) -> Result<(), String> {

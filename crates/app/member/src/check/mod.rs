@@ -18,6 +18,7 @@ use config::Config;
 use config::command_line::{self, CommandLineError};
 use config::settings::{Settings, UsageError};
 use std::process::ExitCode;
+use storage_engines::Engines;
 
 const HELP: &str = "\
 Check a member's settings, files and certificates without starting it. This changes nothing, so it is
@@ -73,9 +74,15 @@ impl Report {
 
 /// Runs the command; `args` are the arguments after `check`.
 pub fn run(args: &[String]) -> ExitCode {
+    run_with(args, Engines::built_in())
+}
+
+/// Like [`run`], in a program with these engines.
+#[doc(hidden)]
+pub fn run_with(args: &[String], engines: Engines) -> ExitCode {
     let mut report = Report::default();
     let mut is_strict = false;
-    match load(args, &mut report) {
+    match load(args, engines, &mut report) {
         Err(error)
             if matches!(
                 error.downcast_ref(),
@@ -101,7 +108,7 @@ pub fn run(args: &[String]) -> ExitCode {
 }
 
 /// Returns the configuration, whether the member has the network of this process, and whether `--pid` is strict.
-fn load(args: &[String], report: &mut Report) -> anyhow::Result<(Config, bool, bool)> {
+fn load(args: &[String], engines: Engines, report: &mut Report) -> anyhow::Result<(Config, bool, bool)> {
     let (args, environment, shares_network, is_strict) = match process::requested(args)? {
         Some((pid, is_strict)) => {
             let process = process::enter(pid, report)?;
@@ -119,7 +126,7 @@ fn load(args: &[String], report: &mut Report) -> anyhow::Result<(Config, bool, b
         Err(CommandLineError::Settings(error)) => bail!(error),
         Err(CommandLineError::Usage(error)) => return Err(error.into()),
     };
-    let (flags, words) = Settings::from_args(args)?;
+    let (flags, words) = Settings::from_args_with(args, engines)?;
     if let Some(word) = words.first() {
         bail!("{word:?} is not a flag of a member");
     }
@@ -138,7 +145,7 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
         .iter()
         .for_each(|notice| report.line("note", notice));
     report.require(store::check_engine(config));
-    report.require(store::opener(config.storage, 1));
+    report.require(store::opener(config, 1));
     if report.require(listeners::check(config, shares_network)).is_some() {
         report.ok(match shares_network {
             true => "URLs to listen on",

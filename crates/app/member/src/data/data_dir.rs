@@ -131,7 +131,7 @@ pub(crate) const NO_BACKUP: &str = "member/snap/db is a placeholder in Quorate, 
 
 /// Logs [`NO_BACKUP`]. It is a warning beside the database of etcd, because a backup job for etcd may still run.
 pub(crate) fn log_placeholder(config: &Config) {
-    if config.storage.engine == config::Engine::Memory {
+    if !config.engine().is_durable() {
         return;
     }
     match config.data_dir.join("member/snap/db.imported").exists() {
@@ -173,7 +173,7 @@ mod tests {
         let config = Config::from_settings(&Settings::from_args(flags).unwrap().0).unwrap();
         let member = dir.path().join("member");
         std::fs::create_dir(&member).unwrap();
-        let store = crate::data::store::opener(config.storage, 64).unwrap()(&member.join("store")).unwrap();
+        let store = crate::data::store::opener(&config, 64).unwrap()(&member.join("store")).unwrap();
         let mut batch = storage::Batch::new();
         // The first byte is the format.
         batch.put(storage::ColumnFamily::Meta, "mvcc/head", vec![99; 41]);

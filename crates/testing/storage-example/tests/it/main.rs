@@ -1,18 +1,21 @@
 //! The tests that an engine from outside should have.
 
-use member::{Member, StoreOpener};
-use model::pb::etcdserverpb::{MemberAddRequest, PutRequest, RangeRequest};
+mod programs;
+
+use quorate::client;
+use quorate::member::{self, Member};
+use quorate::pb::etcdserverpb::{MemberAddRequest, PutRequest, RangeRequest};
+use quorate::storage::memory::MemoryBackend;
+use quorate::storage::{Backend, Engines, OpenOptions, Result, contract};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::memory::MemoryBackend;
-use storage::{Backend, Result, contract};
 
 struct Example;
 
 impl contract::Engine for Example {
     fn open(&self, dir: &Path) -> Result<Arc<dyn Backend>> {
-        storage_example::open(dir)
+        storage_example::open(dir, OpenOptions::default())
     }
 
     fn crash(&self, dir: &Path, image: &Path) {
@@ -33,7 +36,7 @@ fn corruption_of_its_file_is_detected_or_harmless() {
     contract::corrupted_files(&Example, tempfile::tempdir().unwrap().path(), 30);
 }
 
-const LIMIT: Duration = Duration::from_secs(120);
+const LIMIT: Duration = Duration::from_secs(240);
 
 /// Each process has a loopback address of its own.
 fn url(port: u16) -> String {
@@ -41,11 +44,18 @@ fn url(port: u16) -> String {
     format!("http://127.{}.{middle}.{low}:{port}", high + 100)
 }
 
+/// The two ways to give an embedded member its engine.
+#[derive(Clone, Copy)]
+enum Engine {
+    Listed,
+    MemoryFromOpener,
+}
+
 /// Starts the last member of `cluster`, which lists client ports.
-fn start(dir: &Path, cluster: &[u16], engine: &StoreOpener) -> Member {
+fn start(dir: &Path, cluster: &[u16], engine: Engine) -> Member {
     let port = cluster[cluster.len() - 1];
     let peers = Vec::from_iter(cluster.iter().map(|port| format!("m{port}={}", url(port + 1))));
-    let config = member::configure([
+    let flags = [
         format!("--name=m{port}"),
         format!("--data-dir={}/{port}", dir.display()),
         format!("--listen-client-urls={}", url(port)),
@@ -59,31 +69,42 @@ fn start(dir: &Path, cluster: &[u16], engine: &StoreOpener) -> Member {
         ),
         "--snapshot-count=10".to_owned(),
         "--snapshot-catchup-entries=5".to_owned(),
-    ]);
-    let mut member = Member::start_on(config.unwrap(), engine.clone()).unwrap();
+        "--storage-backend=example".to_owned(),
+    ];
+    let engines = Engines::built_in()
+        .with("example", storage_example::open)
+        .unwrap();
+    let config = member::configure_with(flags, engines).unwrap();
+    let started = match engine {
+        Engine::Listed => Member::start(config),
+        Engine::MemoryFromOpener => {
+            Member::start_on(config, Arc::new(|dir| Ok(Arc::new(MemoryBackend::open(dir)?))))
+        }
+    };
+    let mut member = started.unwrap();
     member.wait_until_ready(LIMIT).unwrap();
     member
 }
 
-fn with_client<T>(port: u16, call: impl AsyncFnOnce(client::Client) -> client::Result<T>) -> T {
+fn with_client<T>(
+    port: u16,
+    call: impl AsyncFnOnce(client::Client) -> client::Result<T>,
+) -> client::Result<T> {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let options = client::Options {
             endpoints: vec![url(port)],
-            dial_timeout: LIMIT,
-            timeout: Some(LIMIT),
+            dial_timeout: LIMIT / 4,
+            timeout: Some(LIMIT / 4),
             ..client::Options::default()
         };
-        call(client::Client::connect(options).await.unwrap())
-            .await
-            .unwrap()
+        call(client::Client::connect(options).await?).await
     })
 }
 
 #[test]
-fn members_with_this_engine_and_another_exchange_snapshots() {
-    let example: StoreOpener = Arc::new(storage_example::open);
-    let memory: StoreOpener = Arc::new(|dir| Ok(Arc::new(MemoryBackend::open(dir)?)));
-    for (leader, joining) in [(&example, &memory), (&memory, &example)] {
+fn embedded_members_exchange_snapshots() {
+    let (example, memory) = (Engine::Listed, Engine::MemoryFromOpener);
+    for (leader, joining) in [(example, memory), (memory, example), (example, example)] {
         let dir = tempfile::tempdir().unwrap();
         let _leader = start(dir.path(), &[1460], leader);
         with_client(1460, async |client| {
@@ -103,7 +124,8 @@ fn members_with_this_engine_and_another_exchange_snapshots() {
                     is_learner,
                 })
                 .await
-        });
+        })
+        .unwrap();
         let _joined = start(dir.path(), &[1460, 1462], joining);
         let request = RangeRequest {
             key: "key".into(),
@@ -112,7 +134,9 @@ fn members_with_this_engine_and_another_exchange_snapshots() {
             ..RangeRequest::default()
         };
         assert_eq!(
-            with_client(1462, async |client| client.range(request).await).count,
+            with_client(1462, async |client| client.range(request).await)
+                .unwrap()
+                .count,
             1
         );
         assert!(

@@ -4,6 +4,7 @@ mod alerts;
 mod circles;
 mod client;
 mod edges;
+mod engines;
 mod files;
 mod indexes;
 mod links;

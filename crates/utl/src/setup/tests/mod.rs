@@ -39,7 +39,11 @@ impl Workstation {
             .map(Into::into)
             .chain(["--dir".into(), self.path("").into()]);
         let message = |failure: Failure| failure.message.unwrap();
-        let Tool::Setup(flags) = crate::cli::parse(words.collect()).map_err(message)?.0.command else {
+        let Tool::Setup(flags) = crate::cli::parse(words.collect(), Default::default())
+            .map_err(message)?
+            .0
+            .command
+        else {
             panic!("not a setup command");
         };
         Ok(match execute(&flags, now_secs).map_err(message)? {

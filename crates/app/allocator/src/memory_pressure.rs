@@ -13,7 +13,7 @@ const TIGHT_PERCENT: usize = 50;
 const BYTES_PER_MILLISECOND: usize = 1 << 20;
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const TIGHT_TIME: Duration = Duration::from_secs(1);
-/// The two arenas of `allocator`, and the one that jemalloc adds for huge allocations.
+/// The two arenas of our settings, and the one that jemalloc adds for huge allocations.
 const DECAY_TIMES: [&CStr; 3] = [
     c"arena.0.dirty_decay_ms",
     c"arena.1.dirty_decay_ms",
@@ -31,7 +31,7 @@ unsafe extern "C" {
 }
 
 /// Starts a thread that watches the memory for the rest of the process's life.
-pub(crate) fn start() {
+pub fn watch_memory() {
     let threshold = member::system_memory::available() / 100 * TIGHT_PERCENT;
     if let Err(error) = std::thread::Builder::new()
         .name("memory".into())

@@ -1,4 +1,12 @@
-//! Memory allocator of the process and its settings.
+//! Memory allocator of the server process and its settings.
+//!
+//! Naming any item of this crate makes jemalloc the global allocator. So only programs may do that, and the library of
+//! `server` does not.
+
+mod memory_pressure;
+
+#[doc(hidden)]
+pub use memory_pressure::watch_memory;
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
