@@ -8,6 +8,7 @@ mod command;
 mod finding;
 mod id;
 mod key_range;
+mod member_event;
 mod rejection;
 mod response;
 mod revision;
@@ -23,6 +24,8 @@ pub mod pb {
 pub use command::{Command, DecodeError, Request, RequestKind};
 pub use id::{ClusterId, LeaseId, LogIndex, MemberId, Term};
 pub use key_range::KeyRange;
+#[doc(hidden)]
+pub use member_event::{EventQueue, MemberEvent};
 pub use rejection::{Code, Rejection};
 pub use response::Response;
 pub use revision::{Revision, RevisionKey};

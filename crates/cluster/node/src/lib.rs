@@ -100,7 +100,7 @@ pub use jobs::job::WakeupBug;
 pub use lease::Handover as LeaseHandover;
 pub use lifecycle::backlog::StopBug;
 pub use lifecycle::single_threaded::SingleThreadedNode;
-pub use options::environment::{Environment, LimitedMemory, SystemEnvironment};
+pub use options::environment::{Environment, LimitedMemory, SystemEnvironment, WithEvents};
 pub use options::log_archive::{AppliedEntry, LogArchive};
 pub use options::peers::{BoxFuture, Peers};
 pub use options::{AutoCompaction, Bootstrap, Options, SpaceOptions, StoreOpener};

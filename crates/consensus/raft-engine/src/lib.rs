@@ -114,6 +114,8 @@ pub use error::{
 };
 pub use handle::Handle;
 pub use health::{DEFAULT_LEADER_PRIORITY, HandoverReason, Health};
+#[doc(hidden)]
+pub use observer::Notice;
 pub use observer::{EntryRange, LeaderChange, LogWrite, Observer};
 pub use options::{Bootstrap, Member, Options};
 pub use state_machine::{AppliedPosition, CommittedEntry, ConfChangeResult, StateMachine};

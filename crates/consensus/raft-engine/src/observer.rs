@@ -48,6 +48,31 @@ pub trait Observer: Send + Sync + 'static {
     fn heartbeat_late(&self, _by: Duration) {}
     /// The installation of a snapshot from the leader started (`true`) or finished (`false`).
     fn installing_snapshot(&self, _now: bool) {}
+    /// Something has happened that an operator should know of.
+    #[doc(hidden)]
+    fn notice(&self, _notice: Notice) {}
+}
+
+/// A rare event for [`Observer::notice`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Notice {
+    /// This leader has begun a transfer that a caller has requested.
+    Transfer,
+    /// This leader has begun to hand over by itself.
+    Handover {
+        to: u64,
+        reason: HandoverReason,
+        own_ms: u64,
+        successor_ms: u64,
+    },
+    /// The store has applied nothing for two election timeouts (`true`), or has recovered (`false`).
+    StoreStalled(bool),
+    /// A snapshot for a follower was created at this index.
+    SnapshotCreated(u64),
+    /// The leader's snapshot at this index was installed.
+    SnapshotInstalled(u64),
+    /// The start continues the installation of a snapshot.
+    InstallationResumed,
 }
 
 impl Observer for () {}

@@ -6,9 +6,9 @@ mod redaction;
 
 pub use marks::DestinationMarks;
 
-use archive::{Archive, Role, Snapshot};
+use archive::{Archive, Notice, Role, Snapshot};
 use futures::future::BoxFuture;
-use model::{Command, Request, Revision};
+use model::{Command, MemberEvent, Request, Revision};
 use node::{AppliedEntry, Handle, SnapshotSource};
 use std::io;
 use std::sync::Arc;
@@ -130,6 +130,17 @@ impl archive::Member for NodeSource {
     fn snapshot_bytes(&self) -> u64 {
         let status = self.0.status(&self.0.root());
         status.map_or(0, |status| status.db_size.max(0) as u64)
+    }
+
+    fn notice(&self, notice: Notice) {
+        let event = match notice {
+            Notice::SnapshotUploaded(revision) => MemberEvent::BaseSnapshotUploaded {
+                revision: Revision(revision),
+            },
+            Notice::Failed(error) => MemberEvent::BackupFailed { error },
+            Notice::Recovered => MemberEvent::BackupRecovered,
+        };
+        self.0.events().push(self.0.time_of_day(), event);
     }
 }
 

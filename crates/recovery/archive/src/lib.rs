@@ -74,6 +74,8 @@ pub use format::seal::{Opener, Sealer};
 pub use format::snapshot::{KvHash, Snapshot, WriteDatabase};
 #[allow(deprecated, reason = "released paths")]
 pub use legacy::{Schedule, Step, Tail};
+#[doc(hidden)]
+pub use member::Notice;
 pub use member::{Member, Role};
 pub use options::Options;
 pub use reader::{Linked, Reader};

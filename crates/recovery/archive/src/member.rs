@@ -15,6 +15,17 @@ pub enum Role {
     },
 }
 
+/// A rare event for [`Member::notice`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Notice {
+    /// A base snapshot at this revision was uploaded.
+    SnapshotUploaded(i64),
+    /// Uploads have begun to fail with this error.
+    Failed(String),
+    /// An operation has succeeded after a failure.
+    Recovered,
+}
+
 /// The member that uploads.
 pub trait Member: Send + Sync + 'static {
     /// Returns the IDs of the cluster and of the member.
@@ -50,4 +61,7 @@ pub trait Member: Send + Sync + 'static {
     fn snapshot_bytes(&self) -> u64 {
         0
     }
+    /// Receives what an operator should know of.
+    #[doc(hidden)]
+    fn notice(&self, _notice: Notice) {}
 }

@@ -182,6 +182,10 @@ pub trait Environment {
 
     /// Reports the present activity to a service manager.
     fn report(&mut self, _activity: Activity) {}
+
+    /// Records an event of the member.
+    #[doc(hidden)]
+    fn record(&self, _event: model::MemberEvent) {}
 }
 
 /// The applied state of a running member.

@@ -3,8 +3,8 @@
 use crate::requests::traces::EntryTraces;
 use crate::state::shared::Shared;
 use bytes::Bytes;
-use model::Rejection;
-use raft_engine::{HandoverReason, LeaderChange, LogWrite, Observer, Role, UnknownOutcome};
+use model::{MemberEvent, MemberId, Rejection};
+use raft_engine::{HandoverReason, LeaderChange, LogWrite, Notice, Observer, Role, UnknownOutcome};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -30,6 +30,10 @@ impl RaftObserver {
             report(&node);
         }
     }
+
+    fn record(&self, event: MemberEvent) {
+        self.with(|node| node.events.record(event));
+    }
 }
 
 fn to_rejection(reason: UnknownOutcome) -> Rejection {
@@ -39,13 +43,40 @@ fn to_rejection(reason: UnknownOutcome) -> Rejection {
     }
 }
 
+fn to_event(notice: Notice) -> MemberEvent {
+    match notice {
+        Notice::Transfer => MemberEvent::TransferStarted,
+        Notice::Handover {
+            to,
+            reason: HandoverReason::Priority,
+            ..
+        } => MemberEvent::HandoverForPriority { to: MemberId(to) },
+        Notice::Handover {
+            to,
+            reason,
+            own_ms,
+            successor_ms,
+        } => MemberEvent::HandoverForSpeed {
+            to: MemberId(to),
+            reason: reason.description(),
+            own_ms,
+            successor_ms,
+        },
+        Notice::StoreStalled(true) => MemberEvent::StoreStalled,
+        Notice::StoreStalled(false) => MemberEvent::StoreRecovered,
+        Notice::SnapshotCreated(index) => MemberEvent::SnapshotCreated { index },
+        Notice::SnapshotInstalled(index) => MemberEvent::SnapshotInstalled { index },
+        Notice::InstallationResumed => MemberEvent::InstallationResumed,
+    }
+}
+
 impl Observer for RaftObserver {
     fn leader_changed(&self, change: &LeaderChange) {
         self.with(|node| {
             if node.leadership.update(change) {
                 node.metrics.leader_changes.inc();
                 tracing::info!(
-                    leader = %model::MemberId(change.leader),
+                    leader = %MemberId(change.leader),
                     term = change.term,
                     "leader changed"
                 );
@@ -129,10 +160,22 @@ impl Observer for RaftObserver {
 
     fn disk_stalled(&self, is_stalled: bool) {
         self.with(|node| node.set_log_stalled(is_stalled));
+        self.record(match is_stalled {
+            true => MemberEvent::LogStalled,
+            false => MemberEvent::LogRecovered,
+        });
     }
 
     fn lagging(&self, is_lagging: bool) {
         self.with(|node| node.set_disks_lag(is_lagging));
+        self.record(match is_lagging {
+            true => MemberEvent::Lagging,
+            false => MemberEvent::CaughtUp,
+        });
+    }
+
+    fn notice(&self, notice: Notice) {
+        self.record(to_event(notice));
     }
 
     fn heartbeat_late(&self, by: Duration) {

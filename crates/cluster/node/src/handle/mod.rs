@@ -135,6 +135,12 @@ impl Handle {
         self.node.clock.time_of_day()
     }
 
+    /// Returns the events of this member that its monitor has not taken yet.
+    #[doc(hidden)]
+    pub fn events(&self) -> &model::EventQueue {
+        &self.node.events.queue
+    }
+
     /// Returns the leader known to this member.
     pub fn leader(&self) -> Option<MemberId> {
         self.node.leader()

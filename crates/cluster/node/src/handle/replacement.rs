@@ -9,7 +9,7 @@ use membership::{
     Admission, Change, Cluster, HEALTH_INTERVAL, Health, Member, Replacement, ReplacementPolicy,
     ReplacementStep, WaitReason,
 };
-use model::{MemberId, Rejection};
+use model::{MemberEvent, MemberId, Rejection};
 use parking_lot::Mutex;
 use raft_engine::{PeerStatus, Replication};
 use seeded_bugs::seeded_bug;
@@ -127,12 +127,21 @@ impl MemberReplacer {
                 ReplacementStep::Wait(reason) => return Ok(Err(reason)),
                 ReplacementStep::Remove(member, reason) => {
                     warn!(%member, %reason, "member replacement: removing member");
+                    let reason = reason.to_string();
+                    handle
+                        .node
+                        .events
+                        .record(MemberEvent::RemovingMember { member, reason });
                     handle.change(Change::Remove(member)).await?;
                 }
                 ReplacementStep::AddLearner => {
                     let learner = new_member(peer_urls, handle.time_of_day().as_secs() as i64, true)?;
                     let (member, reason) = (learner.id, "it has an empty data directory and asked to join");
                     info!(%member, "peer-urls" = peer_urls.join(","), reason, "member replacement: adding learner");
+                    handle
+                        .node
+                        .events
+                        .record(MemberEvent::AddingReplacement { member, reason });
                     handle.change(Change::Add(learner)).await?;
                     return Ok(Ok(member));
                 }

@@ -5,6 +5,7 @@ use super::turns::{Turn, announcement};
 use crate::OverlapBug;
 use crate::jobs::job::Job;
 use crate::state::inner::NodeInner;
+use model::MemberEvent;
 use seeded_bugs::seeded_bug;
 use startup::repair::decide::{Reaction, Voters, react};
 use startup::repair::{Damage, Part};
@@ -124,6 +125,10 @@ impl Monitor {
         let before = self.reported.replace((damage.part, reaction));
         if before.map(|(part, _)| part) != Some(damage.part) {
             tracing::error!(part, reason, "found corrupt files; check the disk");
+            let reason = reason.clone();
+            self.node
+                .events
+                .record(MemberEvent::CorruptFiles { part, reason });
         }
         match reaction {
             _ if before == self.reported => {}

@@ -5,7 +5,7 @@ use crate::space::CompactionBug;
 use crate::space::history_limit::{HistoryLimits, Target};
 use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::CompactionRequest;
-use model::{Request, Revision};
+use model::{MemberEvent, Request, Revision};
 use mvcc::Read;
 use seeded_bugs::seeded_bug;
 use std::sync::Arc;
@@ -97,6 +97,7 @@ impl CompactWhenFull {
             "quota-size-bytes" = quota,
             "compacting the oldest history to stay within the quota"
         );
+        node.events.record(MemberEvent::CompactingForQuota);
         let request = Request::Compaction(CompactionRequest {
             revision: target.0,
             physical: false,

@@ -7,6 +7,7 @@ use crate::error::{error_chain, fault};
 use crate::integrity::snapshots::VerifyingTransport;
 use crate::logins::token_file;
 use crate::metrics::collector::NodeCollector;
+use crate::state::events::Events;
 use crate::state::inner::NodeInner;
 use crate::state::shared::Shared;
 use crate::store::ActiveStore;
@@ -15,7 +16,7 @@ use crate::store::held_writes::HeldWrites;
 use crate::{AppliedEntry, Bootstrap, Error, Handle, Options, Result, jobs, tasks};
 use apply::StateMachine;
 use membership::{Change, Member};
-use model::{ClusterId, LogIndex, MemberId, Term};
+use model::{ClusterId, LogIndex, MemberEvent, MemberId, Term};
 use mvcc::Read;
 use raft_engine::Engine;
 use raft_engine::consensus::HardState;
@@ -38,6 +39,11 @@ struct RaftLog {
 pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::EngineParts)> {
     let data_dir = DataDir::prepare(&options.data_dir).map_err(fault("data directory"))?;
     let mut log = open_log(&options, &data_dir)?;
+    let events = Events::new(&options.environment);
+    if let Some(tail) = &log.recovered.torn_tail {
+        let what = tail.reason.to_string();
+        events.record(MemberEvent::TornWrite { what });
+    }
     let store = data_dir.store().map_err(fault("data directory"))?;
     let backend = (options.open_store)(&store).map_err(fault("store"))?;
     let held = Arc::new(HeldWrites::default());
@@ -56,12 +62,14 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
     if options.force_new_cluster {
         token_file::discard(&options.data_dir).map_err(fault("saved auth tokens"))?;
         log = log.force_new_cluster(&options, &data_dir, &machine)?;
+        events.record(MemberEvent::ForcedNewCluster);
         log.rewind_to(&machine)?;
     }
     let state = machine.applied_state().clone();
     archive_recovered(&options, &log.recovered, &machine);
     let store = ActiveStore::new(backend, held);
-    let node = Shared::new(options, (log.member, log.cluster), state, store).map_err(fault("metrics"))?;
+    let node =
+        Shared::new(options, (log.member, log.cluster), state, store, events).map_err(fault("metrics"))?;
     node.load_lease_times(machine.applied().index.0);
     token_file::load(&node, machine.applied().index, &log.recovered.entries);
     let node = Arc::new(node);

@@ -2,6 +2,7 @@
 //! and observer use it.
 
 use super::divergence::Divergence;
+use super::events::Events;
 use super::failing_work::FailingWork;
 use super::fitness::{Fitness, Problem};
 use super::latch::Latch;
@@ -38,6 +39,7 @@ pub(crate) struct Shared {
     pub divergence: Divergence,
     pub failing_work: FailingWork,
     pub clock: Clock,
+    pub(crate) events: Events,
     pub state: Arc<AppliedState>,
     pub store: ActiveStore,
     /// Longest row key that the storage engines of all members accept.
@@ -102,6 +104,7 @@ impl Shared {
         (member, cluster): (MemberId, ClusterId),
         state: Arc<AppliedState>,
         store: ActiveStore,
+        events: Events,
     ) -> prometheus::Result<Shared> {
         let clock = Clock::start(options.environment.clone());
         let wakeups = Wakeups::default();
@@ -140,6 +143,7 @@ impl Shared {
             cluster,
             founding: OnceLock::new(),
             clock,
+            events,
             state,
             hub,
             wakeups,

@@ -14,7 +14,7 @@ use super::workers::jobs::ApplyJob;
 use crate::consensus::{AppliedChange, Event, SnapshotInstall};
 use crate::{
     AppliedPosition, Checkpoint, CommittedEntry, ConfChange, ConfChangeResult, Configuration, EntryRange,
-    Fault, MachineError, StateMachine,
+    Fault, MachineError, Notice, StateMachine,
 };
 
 /// Limits of one group, which the state machine writes as one batch.
@@ -376,6 +376,10 @@ impl Applier {
         install(&mut *self.machine, &files, &applied).map_err(Fault::Machine)?;
         self.shared.options.observer.installing_snapshot(false);
         tracing::info!(index, term, "applied snapshot");
+        self.shared
+            .options
+            .observer
+            .notice(Notice::SnapshotInstalled(index));
         self.configuration = applied.configuration;
         self.applied = index;
         self.durable_samples = [(index, self.applied_bytes)].into();
@@ -412,6 +416,10 @@ impl Applier {
         }
         let took = self.shared.now() - began;
         tracing::info!(index = applied.index, ?took, "created snapshot for follower");
+        self.shared
+            .options
+            .observer
+            .notice(Notice::SnapshotCreated(applied.index));
         failpoint::point!("snapshotAfterCheckpoint");
         let bytes = directory::size(&path);
         let checkpoint = Checkpoint::new(path, applied.index, applied.term);

@@ -26,7 +26,9 @@ use self::shared::Shared;
 use self::workers::Workers;
 use self::workers::schedule::Worker;
 use crate::consensus::{CoreOptions, HardState, RaftCore, RecoveredState, bootstrap_entries};
-use crate::{AppliedPosition, Bootstrap, Configuration, Error, Handle, Options, StateMachine, Transport};
+use crate::{
+    AppliedPosition, Bootstrap, Configuration, Error, Handle, Notice, Options, StateMachine, Transport,
+};
 
 /// Time after which an unanswered ReadIndex request is repeated. Same as etcd. It suits any round trip, because the
 /// response to an earlier attempt still counts.
@@ -279,6 +281,7 @@ fn recover(
             index = marker.index,
             "Recovering from snapshot backend: finishing an interrupted installation"
         );
+        options.observer.notice(Notice::InstallationResumed);
         applier::install(machine, &files, &start).map_err(Error::Machine)?;
     }
 

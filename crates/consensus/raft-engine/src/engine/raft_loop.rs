@@ -17,7 +17,7 @@ use super::workers::jobs::{ApplyJob, WriteJob};
 use super::workers::schedule::{Start, Worker};
 use super::workers::{self, takes_inline};
 use crate::consensus::{Effects, Event, InvariantViolation, RaftCore, Write};
-use crate::{Checkpoint, Fault, PeerMessage, ReadError, Transport};
+use crate::{Checkpoint, Fault, Notice, PeerMessage, ReadError, Transport};
 
 pub(crate) struct RaftLoop {
     shared: Arc<Shared>,
@@ -228,6 +228,7 @@ impl RaftLoop {
                 true => tracing::warn!("store stalled: no entry applied within two election timeouts"),
                 false => tracing::info!("store recovered"),
             }
+            observer.notice(Notice::StoreStalled(self.store_stalled));
         }
         if health.is_lagging != before.is_lagging {
             match health.is_lagging {
@@ -238,9 +239,18 @@ impl RaftLoop {
             }
             observer.lagging(health.is_lagging);
         }
-        if let Some(reason) = self.core.take_handover() {
+        self.publish_handover();
+    }
+
+    fn publish_handover(&mut self) {
+        let Some(notice) = self.core.take_handover() else {
+            return;
+        };
+        let observer = &self.shared.options.observer;
+        if let Notice::Handover { reason, .. } = notice {
             observer.handover(reason);
         }
+        observer.notice(notice);
     }
 
     fn release_log(&mut self) {
@@ -348,6 +358,7 @@ impl RaftLoop {
             let id = self.allocate_id();
             self.transfer_waiters.insert(id, waiter);
             self.handle_event(Event::Transfer { to, number: id })?;
+            self.publish_handover();
         }
         if batch.withdraws_waiting {
             let observer = &*self.shared.options.observer;

@@ -1,8 +1,8 @@
 //! The running operations, their time limits, and the pauses after their failures.
 
 use super::operation::{Action, Lane, Operation};
-use crate::Options;
 use crate::bugs::UploadBug;
+use crate::{Notice, Options};
 use seeded_bugs::seeded_bug;
 use std::time::Duration;
 use support::Backoff;
@@ -25,6 +25,7 @@ pub(super) struct Lanes {
     lanes: [LaneState; Lane::ALL.len()],
     /// Decisions that the caller has not received yet.
     pub actions: Vec<Action>,
+    pub(super) notices: Vec<Notice>,
 }
 
 struct LaneState {
@@ -65,6 +66,7 @@ impl Lanes {
             now: Duration::ZERO,
             lanes: Lane::ALL.map(state),
             actions: Vec::new(),
+            notices: Vec::new(),
         }
     }
 
@@ -138,6 +140,7 @@ impl Lanes {
         let state = &mut self.lanes[lane as usize];
         if state.error.take().is_some() {
             tracing::info!(task = ?lane, "continuous backup works again");
+            self.notices.push(Notice::Recovered);
         }
         state.failures = 0;
         state.backoff.reset();
@@ -157,7 +160,10 @@ impl Lanes {
                 Lane::Snapshot => "cannot upload a base snapshot; retrying",
                 Lane::Expire | Lane::Tidy => "cannot remove expired objects of the continuous backup",
                 Lane::Keys => "cannot check the key of the continuous backup",
-                _ => "continuous backup failed; retrying",
+                _ => {
+                    self.notices.push(Notice::Failed(error.clone()));
+                    "continuous backup failed; retrying"
+                }
             };
             tracing::warn!(destination, error, "{message}");
         }

@@ -28,7 +28,7 @@ use crate::bugs::{HistoryBug, UploadBug};
 use crate::catalog::inventory::{Inventory, Verdict};
 use crate::format::claim::Claim;
 use crate::format::item::{Item, Kind, Listed};
-use crate::{Options, Role, Timeline};
+use crate::{Notice, Options, Role, Timeline};
 use bytes::Bytes;
 use cleanup::Cleanup;
 use conflicts::Conflicts;
@@ -232,6 +232,11 @@ impl Machine {
     /// Returns the number of failures since the last call.
     pub fn take_failures(&mut self) -> u64 {
         std::mem::take(&mut self.failures)
+    }
+
+    /// Returns the notices since the last call.
+    pub(crate) fn take_notices(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.lanes.notices)
     }
 
     fn set_time(&mut self, now: Duration, now_ms: u64) {

@@ -11,7 +11,9 @@ use crate::format::trailer::{read_trailer, write_trailer};
 use crate::machine::{Lane, Operation, Outcome};
 use crate::upload::metrics::Metrics;
 use crate::upload::snapshot_parts::{Layout, part_bytes, read_snapshot, read_snapshot_inline};
-use crate::{Destination, DestinationOpener, Error, Key, Member, Object, Opener, Result, Sealer, Snapshot};
+use crate::{
+    Destination, DestinationOpener, Error, Key, Member, Notice, Object, Opener, Result, Sealer, Snapshot,
+};
 use bytes::{Buf, Bytes};
 use futures::TryStreamExt;
 use parking_lot::Mutex;
@@ -157,6 +159,7 @@ impl Executor {
                 self.metrics.snapshot_bytes.inc_by(bytes);
                 self.metrics.snapshot_time.set((name.time_ms / 1000) as i64);
                 tracing::info!(%timeline, revision = name.revision, bytes, "uploaded a base snapshot");
+                self.member.notice(Notice::SnapshotUploaded(name.revision));
             }
             Operation::Verify(item) => {
                 return match self.verify(&destination, item, progress).await {

@@ -214,6 +214,9 @@ impl Uploader {
             }
         }
         self.archive.metrics.failures.inc_by(self.machine.take_failures());
+        for notice in self.machine.take_notices() {
+            self.member.notice(notice);
+        }
     }
 
     /// Waits for the result of an operation, or for one tick.

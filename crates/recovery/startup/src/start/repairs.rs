@@ -8,7 +8,7 @@ use crate::history::History;
 use crate::repair::{self, Damage, MemberFiles, Part, Repair, ShortLog};
 use crate::{Activity, Answer, Environment, Error, Fetched, Network, Settings, StartBug};
 use futures::future::join_all;
-use model::{ClusterId, MemberId};
+use model::{ClusterId, MemberEvent, MemberId};
 use seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -168,6 +168,7 @@ async fn try_complete(
         part = part.name(),
         reason, "repairing this member with the data of another one"
     );
+    environment.record(MemberEvent::Repairing { part: part.name() });
     environment.report(Activity::Repairing);
     sleep(delay).await;
     let founding = founding::file::load(&settings.data_dir);
@@ -201,6 +202,10 @@ async fn try_complete(
     let record = repair.record();
     let kept = settings.layout().member.join(record.prefix() + "*");
     info!(part = record.damage.part.name(), kept = %kept.display(), "repaired this member");
+    environment.record(MemberEvent::Repaired {
+        part: record.damage.part.name(),
+        kept: kept.display().to_string(),
+    });
     Ok(())
 }
 

@@ -16,7 +16,7 @@ use super::speed::{Activity, Speed};
 use crate::consensus::log::writes::Writes;
 use crate::consensus::raft_node::RaftNode;
 use crate::consensus::replication::probes::Probes;
-use crate::{DEFAULT_LEADER_PRIORITY, HandoverReason, Health};
+use crate::{DEFAULT_LEADER_PRIORITY, HandoverReason, Health, Notice};
 
 /// Heartbeats that a member misses in the fastest restart.
 const RESTART_TICKS_MIN: u64 = 2;
@@ -49,8 +49,8 @@ pub struct HealthMonitor {
     observations: Observations,
     /// The handover that waits for the last commit, and the tick at which it was decided.
     draining: Option<(u64, u64)>,
-    /// The handover that the caller has not been told.
-    pub started: Option<HandoverReason>,
+    /// The handover or transfer that the caller has not been told.
+    pub started: Option<Notice>,
     /// This member has handed over for a stall that still lasts.
     leaves_stalled: bool,
     /// Ticks for which this member has been unable to serve because of its log.
@@ -109,6 +109,7 @@ impl HealthMonitor {
     /// Records a transfer that a caller has requested. It replaces a handover.
     pub fn transfer_requested(&mut self) {
         self.draining = None;
+        self.started = Some(Notice::Transfer);
         self.report.transferred_on_request = true;
     }
 
@@ -361,7 +362,12 @@ impl HealthMonitor {
         if let Some(handover) = self.policy.tick(time, &leader, &candidates) {
             log_handover(handover);
             self.draining = Some((handover.to, raft.now()));
-            self.started = Some(handover.reason);
+            self.started = Some(Notice::Handover {
+                to: handover.to,
+                reason: handover.reason,
+                own_ms: handover.own_ms,
+                successor_ms: handover.successor_ms,
+            });
             self.leaves_stalled = handover.reason.is_stall();
         }
     }

@@ -9,7 +9,7 @@ use super::RaftCore;
 use crate::consensus::health::speed::Activity;
 use crate::consensus::log::backlog::{Backlog, BacklogRead};
 use crate::consensus::violation::{InvariantViolation, ensure};
-use crate::{HandoverReason, Health, Status, UnknownOutcome};
+use crate::{Health, Notice, Status, UnknownOutcome};
 
 impl RaftCore {
     /// Returns the current state, as far as the core knows it.
@@ -210,8 +210,8 @@ impl RaftCore {
         self.health.summary(&self.raft)
     }
 
-    /// Returns the reason of a handover that has begun since the last call.
-    pub(crate) fn take_handover(&mut self) -> Option<HandoverReason> {
+    /// Returns the handover or transfer that has begun since the last call.
+    pub(crate) fn take_handover(&mut self) -> Option<Notice> {
         self.health.started.take()
     }
 
