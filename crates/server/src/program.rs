@@ -56,7 +56,7 @@ fn run_command(engines: Engines, watch_memory: fn()) -> ExitCode {
         Ok(Request::Print(text)) => return command_line::print(&text),
         Err(error) => return error.report(),
     };
-    if let Err(error) = logging::init_with_observer(&config.log, member::record_log_message) {
+    if let Err(error) = logging::init(&config.log) {
         eprintln!("{error}");
         return ExitCode::FAILURE;
     }

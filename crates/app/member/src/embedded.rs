@@ -76,6 +76,7 @@ impl Member {
             ready: Some(ready_sender),
             stops_abruptly: false,
             exits: false,
+            events: Default::default(),
         };
         let thread = std::thread::Builder::new()
             .name("quorate-member".to_owned())

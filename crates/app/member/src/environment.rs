@@ -13,7 +13,7 @@ use config::command_line::ETCD_VERSION;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use membership::{Cluster, Member, Version};
-use model::{ClusterId, MemberId};
+use model::{ClusterId, EventQueue, MemberEvent, MemberId};
 use node::StoreOpener;
 use peer::{Connector, FetchError, IncomingConnection, JoinRequest, Prober, StoreRequest};
 use startup::data_dir::{KnownMembers, NewMember, Staging};
@@ -38,6 +38,7 @@ pub struct Process<'a> {
     service: &'a ServiceManager,
     pub connector: Arc<dyn Connector>,
     pub enrollment: replica::Enrollment,
+    pub(crate) events: EventQueue,
     ports: Option<Ports>,
     /// Keeps the service manager from ending a long step.
     notification: Option<PeriodicNotification>,
@@ -54,6 +55,7 @@ impl<'a> Process<'a> {
         config: &'a Config,
         open_store: StoreOpener,
         service: &'a ServiceManager,
+        events: EventQueue,
     ) -> anyhow::Result<Process<'a>> {
         Ok(Process {
             connector: listeners::connector(config)?,
@@ -61,6 +63,7 @@ impl<'a> Process<'a> {
             open_store,
             service,
             enrollment: replica::Enrollment::default(),
+            events,
             ports: None,
             notification: None,
         })
@@ -245,6 +248,10 @@ impl Environment for Process<'_> {
         };
         self.service.status(status);
         self.notification = notification;
+    }
+
+    fn record(&self, event: MemberEvent) {
+        self.events.push(self.time_of_day(), event);
     }
 }
 

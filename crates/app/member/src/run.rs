@@ -1,6 +1,6 @@
 //! Runs a member: starts listeners, raft and the client gateway, and stops them in reverse order.
 
-use crate::data::repairs::Corrupt;
+use crate::data::repairs::{Corrupt, record_diagnosis};
 use crate::data::{data_dir, store};
 use crate::environment::Process;
 use crate::options::start_settings;
@@ -44,6 +44,7 @@ fn run_in_process(config: Config, process: Occupancy, exits: bool) -> anyhow::Re
         open_store: None,
         ready: None,
         exits,
+        events: Default::default(),
     };
     let result = run_hosted(config, host);
     // The caller may end the process.
@@ -76,7 +77,10 @@ pub(crate) fn run_hosted(config: Config, mut host: Host) -> anyhow::Result<Optio
             )
         });
         match begun {
-            Some(Ok(true)) => pause = backoff.pause(),
+            Some(Ok(true)) => {
+                record_diagnosis(&config, &error, &host.events);
+                pause = backoff.pause();
+            }
             Some(Err(cause)) => {
                 let advice = "remove that cause and start the member again, which then repairs itself";
                 return Err(error.context(format!("cannot begin a repair: {cause:#}; {advice}. The damage")));
@@ -139,7 +143,10 @@ async fn start(
     };
     // Everything that can reject the configuration comes first, so that such a start leaves the data as it was.
     let prepared = Prepared::new(config, open_store.clone(), fd_budget)?;
-    let (settings, mut process) = (start_settings(config), Process::new(config, open_store, service)?);
+    let (settings, mut process) = (
+        start_settings(config),
+        Process::new(config, open_store, service, host.events.clone())?,
+    );
     let started = tokio::select! {
         started = startup::start(&settings, &mut process, pause) => started,
         () = host.process.stopped_early() => return Ok(None),

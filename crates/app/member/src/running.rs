@@ -145,16 +145,16 @@ impl Running {
         let weak_node = Arc::new(OnceLock::new());
         let peers = prepared.peers(config, &started, connector.clone(), weak_node.clone())?;
         peers.attach_founding(started.supervisor.clone());
-        let (open_store, tokens) = (prepared.open_store.clone(), prepared.tokens.clone());
         let mut options = node_options(
             config,
             &started,
             &peers,
             connector.clone(),
-            open_store,
-            tokens,
+            prepared.open_store.clone(),
+            prepared.tokens.clone(),
             registry.clone(),
         );
+        options.environment = Arc::new(node::WithEvents(options.environment, process.events.clone()));
         occupancy.adapt_log(&mut options.wal);
         options.archive = prepared.backup.as_ref().map(ContinuousBackup::log_archive);
         options.tracer = traces.as_ref().map(|traces| Arc::clone(&traces.tracer));
@@ -264,7 +264,7 @@ impl Running {
         }
         info!("ready to serve client requests");
         log_listeners(config);
-        if let Some(reason) = gateway::lone_member_warning(&node, &listed_members(config)) {
+        if let Some(reason) = monitor::lone_member_warning(&node, &listed_members(config)) {
             warn!(
                 reason,
                 "this member runs alone, although --initial-cluster lists others"

@@ -17,7 +17,7 @@
 //!
 //! Imports run one way. The transport passes requests to a trait, which `route.rs` implements, so it imports none of the
 //! others. `messages` has the bodies that calls and services exchange, and `shared` the state that both need. Limits
-//! are in the crate [`admission`], and records in [`audit`].
+//! are in the crate [`admission`], records in [`audit`], and the member's status, problems and events in [`monitor`].
 //!
 //! Each connection belongs to one of a few threads, each with its own runtime ([`Options::rpc_threads`]). Its calls stay
 //! on that thread, so they rarely wait for a lock.
@@ -81,6 +81,7 @@ mod call;
 mod error;
 mod http;
 mod json;
+mod legacy;
 mod messages;
 mod options;
 mod route;
@@ -102,17 +103,15 @@ pub use json::requests as json_requests;
 #[cfg(feature = "console")]
 #[doc(hidden)]
 pub use key_file::enable_import_previews;
+pub use legacy::record_log_message;
+#[doc(hidden)]
+pub use monitor::lone_member_warning;
 pub use options::{
     Backup, ConsoleOptions, HealthSource, MoreOptions, ObservationSource, Options, SnapshotWriter,
     StatusExchange, StatusSource, WriteBackup,
 };
 pub use serve::{serve, serve_with};
 pub use serve_service::serve_service;
-#[doc(hidden)]
-pub use shared::client_names::NamesClients;
-#[doc(hidden)]
-pub use shared::health::alone::lone_member_warning;
-pub use shared::recorded::record_log_message;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};
 pub use status::{rejected, status};
 pub use transport::content_type::is_call;

@@ -4,18 +4,19 @@ use crate::error::Error;
 use crate::http::discovery::waiters::Waiters;
 use crate::options::{MoreOptions, Options};
 use crate::route::Router;
-use crate::services::{Recording, SNAPSHOTS_MAX, member_status, observations_for_peer};
+use crate::services::{SNAPSHOTS_MAX, observations_for_peer};
 use crate::shared::Shared;
 use crate::shared::accounting::Accounting;
-use crate::shared::health::ProblemCollector;
-use crate::shared::leader_loss;
 use crate::shared::metrics::{Counters, Metrics};
+use crate::shared::monitoring::{Exchange, Observed};
 use crate::shared::opening::Opening;
 use crate::shared::quorum_loss::{self, QuorumLoss};
 use crate::shared::slow_requests::SlowRequests;
+use crate::shared::{attribution, leader_loss};
 use crate::socket::Listener;
 use crate::transport::client::Transport;
 use crate::transport::threads;
+use monitor::{Monitor, Recording};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -71,9 +72,20 @@ pub async fn serve_with(
     let counters: Vec<_> = (0..options.rpc_threads.max(1))
         .map(|_| Arc::new(Counters::new()))
         .collect();
+    let accounting = Accounting::start(&options, &registry)?;
+    let metrics = Metrics::register(&registry, counters.clone(), options.call_histograms)?;
+    let opening = || Opening::new(listeners.iter().find_map(|listener| listener.is_open.clone()));
+    let observed = Arc::new(Observed {
+        opening: opening(),
+        phase: transport.phase.subscribe(),
+        memory: Arc::clone(&transport.memory),
+        calls: metrics.calls(),
+        registry: registry.clone(),
+    });
+    let started = Instant::now();
     let shared = Arc::new(Shared {
-        accounting: Accounting::start(&options, &registry)?,
-        metrics: Metrics::register(&registry, counters.clone(), options.call_histograms)?,
+        accounting,
+        metrics,
         memory: Arc::clone(&transport.memory),
         json_calls: Arc::new(Semaphore::new(
             (options.concurrent_streams_max as usize).min(Semaphore::MAX_PERMITS),
@@ -84,42 +96,32 @@ pub async fn serve_with(
         queries: Default::default(),
         #[cfg(feature = "console")]
         previews: Default::default(),
-        recorder: Default::default(),
+        monitor: Monitor::new(node.clone(), observed, monitor_options(&options, &more, started)),
         load: Default::default(),
         slow_requests: SlowRequests::default(),
-        started: Instant::now(),
+        started,
         options,
         more,
         registry,
         phase: transport.phase.subscribe(),
         leaderless,
         quorum_loss: QuorumLoss::new(),
-        health: Default::default(),
-        opening: Opening::new(listeners.iter().find_map(|listener| listener.is_open.clone())),
+        opening: opening(),
         defragmenting: watch::Sender::new(0),
         node,
     });
     shared.memory.saturation().register(&shared.registry)?;
-    ProblemCollector::register(&shared)?;
-    if let Some(exchange) = &shared.options.console.exchange {
-        let weak = Arc::downgrade(&shared);
-        exchange.serve_health(Box::new(move || Some(weak.upgrade()?.member_health())));
-        let weak = Arc::downgrade(&shared);
-        exchange.serve_observations(Box::new(move |request| {
-            let shared = weak.upgrade();
-            Box::pin(async move { observations_for_peer(&*shared?, request).await })
-        }));
-        let shared = Arc::downgrade(&shared);
-        exchange.serve(Box::new(move || Some(member_status(&*shared.upgrade()?))));
-    }
+    shared.monitor.register(&shared.registry)?;
+    answer_peers(&shared);
     let weak = Arc::downgrade(&shared);
     shared
         .node
         .count_clients_with(move || weak.upgrade().map_or(0, |shared| shared.memory.connections()));
     let mut tasks = JoinSet::new();
     tasks.spawn(leader_loss::monitor(Arc::clone(&shared), leaderless_sender));
-    let recording = Recording::new(&shared);
+    let recording = Recording::new(&shared.monitor);
     tasks.spawn(recording.clone().run());
+    tasks.spawn(attribution::end_windows(Arc::clone(&shared)));
     if let Some(timeout) = shared.options.leader_loss_timeout {
         tasks.spawn(quorum_loss::monitor(Arc::clone(&shared), timeout));
     }
@@ -145,4 +147,35 @@ pub async fn serve_with(
     })
     .await;
     Ok(())
+}
+
+fn monitor_options(options: &Options, more: &MoreOptions, started: Instant) -> monitor::Options {
+    let console = &options.console;
+    monitor::Options {
+        records: console.enabled,
+        data_dir: console.data_dir.clone(),
+        memory_limit: console.memory_limit,
+        listed_members: more.listed_members.clone(),
+        peers: console
+            .exchange
+            .clone()
+            .map(|exchange| Box::new(Exchange(exchange)) as _),
+        started,
+    }
+}
+
+/// Lets the consoles of the other members ask this one, for as long as it runs.
+fn answer_peers(shared: &Arc<Shared>) {
+    let Some(exchange) = &shared.options.console.exchange else {
+        return;
+    };
+    let monitor = Arc::downgrade(&shared.monitor);
+    exchange.serve_health(Box::new(move || Some(monitor.upgrade()?.member_health())));
+    let weak = Arc::downgrade(shared);
+    exchange.serve_observations(Box::new(move |request| {
+        let shared = weak.upgrade();
+        Box::pin(async move { observations_for_peer(&*shared?, request).await })
+    }));
+    let monitor = Arc::downgrade(&shared.monitor);
+    exchange.serve(Box::new(move || Some(monitor.upgrade()?.member_status())));
 }

@@ -13,16 +13,16 @@ const CERTIFICATES_MAX: usize = 10;
 /// One reading.
 #[derive(Default)]
 pub(crate) struct Gauges {
-    pub backup: Option<BackupStatus>,
-    pub certificates: Vec<Certificate>,
+    pub(crate) backup: Option<BackupStatus>,
+    pub(crate) certificates: Vec<Certificate>,
     /// Slow fsyncs of the log since the start.
-    pub slow_syncs: u64,
-    pub latencies: Vec<Latency>,
+    pub(crate) slow_syncs: u64,
+    pub(crate) latencies: Vec<Latency>,
 }
 
 impl Gauges {
     /// Reads gathered metrics.
-    pub fn read(families: &[MetricFamily]) -> Gauges {
+    pub(crate) fn read(families: &[MetricFamily]) -> Gauges {
         let slow_syncs = series(families, FSYNC).first().map(|metric| {
             let histogram = metric.get_histogram();
             let mut buckets = histogram.get_bucket().iter();

@@ -1,9 +1,8 @@
 //! State of this member and of the cluster.
 
-use super::faults;
-use crate::options::StatusExchange;
-use crate::shared::{Shared, recorded};
-use crate::status::status as to_status;
+use crate::health::auth_failures;
+use crate::monitor::{Monitor, Peers};
+use crate::system::{disk, resident_bytes, time_ms};
 use console::pb::finding::Kind;
 use console::pb::{
     MemberHealth, MemberOverview, MemberStatus, OverviewExtension, OverviewRequest, OverviewResponse,
@@ -13,46 +12,56 @@ use futures::future::join_all;
 use model::pb::etcdserverpb::Member;
 use model::{KeyRange, MemberId};
 use mvcc::Read;
-use node::Caller;
-use std::path::Path;
 use std::time::Duration;
-use tonic::Status;
+use timeline::{Audience, Event};
 
 /// Time limit for the status of another member.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Entries that a member can be behind while the times at which it applies them still count as those of the writes.
 const CURRENT_LAG_MAX: u64 = 1000;
 
-/// Returns the state of the cluster, with the fields that its struct does not have.
-pub(super) async fn overview(
-    shared: &Shared,
-    caller: &Caller,
+impl Monitor {
+    /// Returns the state of the cluster, with the fields that its struct does not have. `audience` is called after the other
+    /// members have responded, because a role can be revoked meanwhile.
+    pub async fn overview(
+        &self,
+        request: &OverviewRequest,
+        audience: impl FnOnce() -> Audience,
+    ) -> mvcc::Result<(OverviewResponse, OverviewExtension)> {
+        overview(self, request, audience).await
+    }
+
+    /// Returns the state of this member. `lag` contains only the entries that it knows to be committed.
+    pub fn member_status(&self) -> MemberStatus {
+        with_disk(self, disk(&self.options.data_dir).ok())
+    }
+}
+
+async fn overview(
+    monitor: &Monitor,
     request: &OverviewRequest,
-) -> Result<(OverviewResponse, OverviewExtension), Status> {
-    let node = &shared.node;
-    node.authorize_user(caller).map_err(to_status)?;
+    audience: impl FnOnce() -> Audience,
+) -> mvcc::Result<(OverviewResponse, OverviewExtension)> {
+    let node = &monitor.node;
     let cluster = node.cluster();
-    let (mut members, health) = tokio::join!(members(shared, request.local), health(shared, request.local));
+    let (mut members, health) = tokio::join!(members(monitor, request.local), health(monitor, request.local));
     let mut extension = OverviewExtension::default();
     extension.health = health;
     extension.replicas = members.iter().filter_map(replica_status).collect();
-    let is_root = node.authorize_root(caller).is_ok();
-    if !is_root {
-        extension
-            .health
-            .iter_mut()
-            .for_each(crate::shared::health::auth_failures::redact);
+    let audience = audience();
+    if audience != Audience::Administrator {
+        extension.health.iter_mut().for_each(auth_failures::redact);
     }
     for status in members.iter_mut().filter_map(|member| member.status.as_mut()) {
         status.recent_events.clear();
         timeline::Latency::remove_all(status);
-        if !is_root {
+        if audience != Audience::Administrator {
             status.clients.clear();
         }
     }
     let view = node.view();
     let mut overview = OverviewResponse {
-        header: Some(shared.header()),
+        header: Some(node.header()),
         cluster_version: cluster
             .version()
             .map(|version| version.major_minor())
@@ -61,11 +70,11 @@ pub(super) async fn overview(
         members,
         alarms: node.alarms().list(0),
         problems: Vec::new(),
-        keys: view.count(&KeyRange::all(), 0).map_err(super::read_error)? as i64,
+        keys: view.count(&KeyRange::all(), 0)? as i64,
         compact_revision: view.compacted().0.max(0),
         leases: node.lessor().lock().len() as i64,
         auth_enabled: node.auth().is_enabled(),
-        time_ms: recorded::time_ms(),
+        time_ms: time_ms(),
         samples: Vec::new(),
         events: Vec::new(),
     };
@@ -73,42 +82,55 @@ pub(super) async fn overview(
         overview.problems = console::problems_with_health(&overview, &extension.health);
     }
     if request.with_timeline {
-        shared
-            .recorder
-            .add_to_overview(&mut overview, request.samples_after_ms);
-        overview
-            .events
-            .retain(|event| is_root || !timeline::names_client(event));
+        let recorded = monitor.recorded.lock();
+        overview.samples = recorded.series.after(request.samples_after_ms);
+        overview.events = recorded.events.visible_to(audience);
     }
     Ok((overview, extension))
 }
 
 /// Returns the other members that run Quorate.
-pub(super) fn peers(shared: &Shared) -> Vec<u64> {
-    let (cluster, exchange) = (shared.node.cluster(), shared.options.console.exchange.as_deref());
-    let others = cluster
+pub(crate) fn peers(monitor: &Monitor) -> Vec<u64> {
+    let (cluster, others) = (monitor.node.cluster(), monitor.options.peers.as_deref());
+    let ids = cluster
         .members()
         .map(|member| member.id)
-        .filter(|id| *id != shared.node.member_id());
-    others
-        .filter(|id| exchange.is_some_and(|exchange| !exchange.runs_etcd(*id)))
+        .filter(|id| *id != monitor.node.member_id());
+    ids.filter(|id| others.is_some_and(|others| !others.runs_etcd(*id)))
         .map(|id| id.0)
         .collect()
 }
 
-async fn health(shared: &Shared, local: bool) -> Vec<MemberHealth> {
-    let exchange = shared.options.console.exchange.as_deref().filter(|_| !local);
+async fn health(monitor: &Monitor, local: bool) -> Vec<MemberHealth> {
+    let others = monitor.options.peers.as_deref().filter(|_| !local);
     let fetch = |id| async move {
-        tokio::time::timeout(FETCH_TIMEOUT, exchange?.fetch_health(MemberId(id)))
+        tokio::time::timeout(FETCH_TIMEOUT, others?.health(MemberId(id)))
             .await
             .ok()?
     };
-    let others = join_all(peers(shared).into_iter().map(fetch)).await;
-    others
+    let responses = join_all(peers(monitor).into_iter().map(fetch)).await;
+    responses
         .into_iter()
         .flatten()
-        .chain([shared.member_health()])
+        .chain([monitor.member_health()])
         .collect()
+}
+
+/// Returns the events about the clients that the other members have rejected lately.
+pub(crate) async fn rejections(monitor: &Monitor) -> Vec<Event> {
+    // Without authentication there are none, which saves a call to each member.
+    let others = monitor
+        .options
+        .peers
+        .as_deref()
+        .filter(|_| monitor.node.auth().is_enabled());
+    let fetch = |id| async move {
+        let fetched = tokio::time::timeout(FETCH_TIMEOUT, others?.rejected_clients(MemberId(id)));
+        let clients = fetched.await.ok()??;
+        Some(clients.into_iter().map(move |client| Event::from(client).at(id)))
+    };
+    let responses = join_all(peers(monitor).into_iter().map(fetch)).await;
+    responses.into_iter().flatten().flatten().collect()
 }
 
 fn replica_status(member: &MemberOverview) -> Option<ReplicaStatus> {
@@ -119,19 +141,19 @@ fn replica_status(member: &MemberOverview) -> Option<ReplicaStatus> {
 }
 
 /// Returns all members with their status, or with `local` only this one.
-pub(super) async fn members(shared: &Shared, local: bool) -> Vec<MemberOverview> {
-    let node = &shared.node;
+pub(crate) async fn members(monitor: &Monitor, local: bool) -> Vec<MemberOverview> {
+    let node = &monitor.node;
     let cluster = node.cluster();
-    let exchange = shared.options.console.exchange.as_deref();
+    let others = monitor.options.peers.as_deref();
     let members = cluster
         .members()
         .filter(|member| !local || member.id == node.member_id());
     let members = members.map(|member| async move {
         let status = match member.id == node.member_id() {
-            true => Ok(member_status(shared)),
-            false => fetch(exchange, member.id).await,
+            true => Ok(monitor.member_status()),
+            false => fetch(others, member.id).await,
         };
-        let runs_etcd = exchange.is_some_and(|exchange| exchange.runs_etcd(member.id));
+        let runs_etcd = others.is_some_and(|others| others.runs_etcd(member.id));
         describe(member.to_pb(), status, runs_etcd)
     });
     let mut members = join_all(members).await;
@@ -140,23 +162,23 @@ pub(super) async fn members(shared: &Shared, local: bool) -> Vec<MemberOverview>
 }
 
 /// Returns whether this member has applied nearly all entries that it knows to be committed.
-pub(super) fn is_current(shared: &Shared) -> bool {
-    let status = shared.node.status(&shared.node.root());
+pub(crate) fn is_current(monitor: &Monitor) -> bool {
+    let status = monitor.node.status(&monitor.node.root());
     status.is_ok_and(|status| status.raft_index <= status.raft_applied_index + CURRENT_LAG_MAX)
 }
 
-async fn fetch(exchange: Option<&dyn StatusExchange>, member: MemberId) -> Result<MemberStatus, String> {
-    let Some(exchange) = exchange else {
+async fn fetch(others: Option<&dyn Peers>, member: MemberId) -> Result<MemberStatus, String> {
+    let Some(others) = others else {
         return Err("this member cannot ask others for their status".into());
     };
-    let fetched = tokio::time::timeout(FETCH_TIMEOUT, exchange.fetch(member)).await;
+    let fetched = tokio::time::timeout(FETCH_TIMEOUT, others.status(member)).await;
     fetched.unwrap_or_else(|_| Err(format!("no response within {FETCH_TIMEOUT:?}")))
 }
 
 fn describe(member: Member, status: Result<MemberStatus, String>, runs_etcd: bool) -> MemberOverview {
     let (status, error) = match status {
         Ok(mut status) => {
-            let error = faults::take(&mut status);
+            let error = timeline::take_faults(&mut status);
             (Some(status), error)
         }
         Err(error) => (None, error),
@@ -182,15 +204,10 @@ fn set_lags(members: &mut [MemberOverview]) {
     }
 }
 
-/// Returns the state of this member. `lag` contains only the entries that it knows to be committed.
-pub(crate) fn member_status(shared: &Shared) -> MemberStatus {
-    with_disk(shared, disk(&shared.options.console.data_dir))
-}
-
-/// Like [`member_status`], with a result of [`disk`].
-pub(super) fn with_disk(shared: &Shared, disk: Option<(i64, i64)>) -> MemberStatus {
-    let node = &shared.node;
-    let options = &shared.options.console;
+/// Like [`Monitor::member_status`], with a result of [`disk`].
+pub(crate) fn with_disk(monitor: &Monitor, disk: Option<(i64, i64)>) -> MemberStatus {
+    let node = &monitor.node;
+    let options = &monitor.options;
     // Fails only for callers without permission.
     let status = node.status(&node.root()).unwrap_or_default();
     let (disk_free_bytes, disk_total_bytes) = disk.unwrap_or_default();
@@ -208,20 +225,20 @@ pub(super) fn with_disk(shared: &Shared, disk: Option<(i64, i64)>) -> MemberStat
         disk_total_bytes,
         memory_bytes: resident_bytes().unwrap_or(0) + net::socket_memory() as i64,
         memory_limit_bytes: options.memory_limit as i64,
-        client_memory_bytes: shared.memory.reserved() as i64,
-        client_memory_max_bytes: shared.memory.limit() as i64,
-        connections: shared.memory.connections() as i64,
+        client_memory_bytes: monitor.frontend.memory().reserved() as i64,
+        client_memory_max_bytes: monitor.frontend.memory().limit() as i64,
+        connections: monitor.frontend.memory().connections() as i64,
         watchers: node.watch_hub().stats().watchers as i64,
-        uptime_us: shared.started.elapsed().as_micros() as i64,
-        calls: shared.metrics.calls(),
+        uptime_us: monitor.options.started.elapsed().as_micros() as i64,
+        calls: monitor.frontend.calls(),
         ..Default::default()
     };
-    shared.recorder.add_to_status(node.member_id().0, &mut member);
+    add_recorded(monitor, &mut member);
     if let Some(lag) = node.replica_lag() {
         timeline::Latency::replica_lag(lag.as_secs_f64()).add_to(&mut member);
     }
     let findings = node.findings();
-    faults::add(&findings, recorded::time_ms(), &mut member);
+    timeline::add_faults(&findings, time_ms(), &mut member);
     // The recorded metrics are seconds old, and after a start they would deny that there is a backup.
     if let Some((revision, time)) = node.backup_restorable() {
         let backup = member.backup.get_or_insert_default();
@@ -236,21 +253,18 @@ pub(super) fn with_disk(shared: &Shared, disk: Option<(i64, i64)>) -> MemberStat
     member
 }
 
-/// Returns the space that the member can still use on a disk, and its size.
-pub(super) fn disk(directory: &Path) -> Option<(i64, i64)> {
-    let disk = rustix::fs::statvfs(directory).ok()?;
-    let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize) as i64;
-    // Some blocks are reserved for root, and neither free nor used for others.
-    let used = disk.f_blocks.saturating_sub(disk.f_bfree);
-    Some((bytes(disk.f_bavail), bytes(used + disk.f_bavail)))
-}
-
-/// Returns the physical memory of the process.
-fn resident_bytes() -> Option<i64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kib: i64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    kib.checked_mul(1024)
+fn add_recorded(monitor: &Monitor, status: &mut MemberStatus) {
+    let mut recorded = monitor.recorded.lock();
+    // A member that has just seen an election asks for its reason.
+    recorded.take_events(&monitor.node);
+    status.backup.clone_from(&recorded.gauges.backup);
+    status.certificates.clone_from(&recorded.gauges.certificates);
+    for latency in &recorded.gauges.latencies {
+        latency.add_to(status);
+    }
+    status.clients.clone_from(&recorded.clients);
+    // Version 0.4 shows these events to every user.
+    status.recent_events = recorded.own_events.visible_to(Audience::User, time_ms());
 }
 
 #[cfg(test)]
@@ -272,11 +286,5 @@ mod tests {
         set_lags(&mut members);
         let lag = |member: &MemberOverview| member.status.as_ref().map(|status| status.lag);
         assert_eq!(members.each_ref().map(lag), [Some(5), Some(35), None]);
-    }
-
-    #[test]
-    fn the_process_knows_its_memory_and_disk() {
-        assert!(resident_bytes().is_some_and(|bytes| bytes > 1 << 20));
-        assert!(disk(Path::new("/")).is_some_and(|(free, total)| free <= total && total > 0));
     }
 }

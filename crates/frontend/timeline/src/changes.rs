@@ -1,12 +1,12 @@
 //! Events that follow from changes in the state of the cluster.
 
-use crate::events::{Events, event};
-use crate::log::HANDOVER;
+use crate::event::{Topic, event};
+use crate::events::Events;
 use model::pb::etcdserverpb::{AlarmMember, Member};
-use model::pb::quorate::console::v1::MemberOverview;
 use model::pb::quorate::console::v1::cluster_event::Kind::{
     Alarm, Availability, Compaction, Election, Membership,
 };
+use model::pb::quorate::console::v1::{ClusterEvent, MemberOverview};
 use std::collections::BTreeMap;
 
 /// Time without a leader from which that is an event of its own.
@@ -56,7 +56,7 @@ impl Changes {
         // The list has the events from before a restart, unless they are lost.
         let has_begun = events.all().iter().any(|event| event.kind() == Availability);
         let mut add =
-            |kind, member, is_warning, text| events.add(event(time_ms, kind, member, is_warning, text));
+            |kind, member, is_warning, text| events.record(event(time_ms, kind, member, is_warning, text));
         match &self.state {
             None if has_begun => add(
                 Availability,
@@ -101,7 +101,7 @@ impl Changes {
             let is_new = time_ms - since_ms >= LEADERLESS_MS && !self.has_reported_no_leader;
             if is_new {
                 let text = "Has no leader, and cannot serve writes.".to_owned();
-                events.add(event(time_ms, Election, now.own, true, text));
+                events.record(event(time_ms, Election, now.own, true, text));
                 self.has_reported_no_leader = true;
             }
             return is_new;
@@ -111,7 +111,7 @@ impl Changes {
         if (now.leader, now.term) == (previous, term) {
             if was_leaderless {
                 let text = "Hears the leader again, which has led without a break.".to_owned();
-                events.add(event(time_ms, Election, now.own, false, text));
+                events.record(event(time_ms, Election, now.own, false, text));
             }
             return was_leaderless;
         }
@@ -141,7 +141,7 @@ impl Changes {
             }
             self.uptimes.insert(member.id, uptime_us);
             let mut add = |time_ms, is_warning, text: String| {
-                events.add(event(time_ms, Availability, member.id, is_warning, text));
+                events.record(event(time_ms, Availability, member.id, is_warning, text));
             };
             match (before.get(&member.id), uptime_us) {
                 (None, Some(_)) | (Some(None), None) => {}
@@ -155,19 +155,17 @@ impl Changes {
                 (Some(Some(_)), Some(_)) => {}
             }
             for recent in member.status.iter().flat_map(|status| &status.recent_events) {
-                events.add(event(
-                    recent.time_ms,
-                    recent.kind(),
-                    member.id,
-                    recent.is_warning,
-                    recent.description.clone(),
-                ));
+                events.add(ClusterEvent {
+                    kind: recent.kind() as i32,
+                    member: member.id,
+                    ..recent.clone()
+                });
             }
         }
         if let Some(election) = self.election.take() {
             let (is_warning, reason) = election.reason(time_ms, members, events);
             let text = format!("Elected leader (term {}).{reason}", election.term);
-            events.add(event(
+            events.record(event(
                 election.time_ms,
                 Election,
                 election.leader,
@@ -189,12 +187,11 @@ impl PendingElection {
             return (false, " The previous leader was removed.".into());
         };
         let mut recent = events
-            .all()
             .iter()
             .rev()
-            .take_while(|event| event.time_ms >= earliest_ms);
+            .take_while(|(event, _)| event.time_ms >= earliest_ms);
         let has_handed_over =
-            recent.any(|event| event.member == previous.id && event.description.starts_with(HANDOVER));
+            recent.any(|(event, topic)| event.member == previous.id && topic == Topic::Handover);
         let reason = match &previous.status {
             _ if has_handed_over => "handed over",
             None if previous.runs_etcd => "runs etcd, which does not tell why it stopped leading",

@@ -1,6 +1,7 @@
 //! The latest events of a cluster, in order of time.
 
-use crate::rejections;
+use crate::event::{Audience, Event, EventList, Topic};
+use crate::{legacy, rejections};
 use model::pb::quorate::console::v1::ClusterEvent;
 use model::pb::quorate::console::v1::cluster_event::Kind;
 
@@ -14,33 +15,57 @@ const DESCRIPTION_MAX: usize = 400;
 
 /// Events, oldest first.
 #[derive(Default)]
-pub struct Events(Vec<ClusterEvent>);
+pub struct Events(EventList);
 
 impl Events {
     /// Adds an event, unless it is known already.
-    pub fn add(&mut self, mut event: ClusterEvent) {
-        if event.description.len() > DESCRIPTION_MAX {
-            let end =
-                (0..=DESCRIPTION_MAX - '…'.len_utf8()).rfind(|at| event.description.is_char_boundary(*at));
-            event.description = format!("{}…", &event.description[..end.unwrap_or(0)]);
+    #[doc(hidden)]
+    pub fn record(&mut self, mut event: Event) {
+        let description = &mut event.shown.description;
+        if description.len() > DESCRIPTION_MAX {
+            let end = (0..=DESCRIPTION_MAX - '…'.len_utf8()).rfind(|at| description.is_char_boundary(*at));
+            *description = format!("{}…", &description[..end.unwrap_or(0)]);
         }
-        if self.0.contains(&event) {
+        if self.all().contains(&event.shown) {
             return;
         }
-        let at = self.0.partition_point(|old| old.time_ms <= event.time_ms);
+        let at = self
+            .all()
+            .partition_point(|old| old.time_ms <= event.shown.time_ms);
         self.0.insert(at, event);
         rejections::trim(&mut self.0, REJECTIONS_MAX);
-        let mut routine = (0..self.0.len()).filter(|at| is_routine(&self.0[*at]));
-        if let Some(oldest) = routine.next().filter(|_| routine.count() >= ROUTINE_MAX) {
-            self.0.remove(oldest);
-        } else if self.0.len() > EVENTS_MAX {
-            self.0.remove(0);
+        self.0.limit(ROUTINE_MAX, |event, _| is_routine(event));
+        self.0.limit(EVENTS_MAX, |_, _| true);
+    }
+
+    /// Adds an event as members exchange it, unless it is known already.
+    pub fn add(&mut self, event: ClusterEvent) {
+        self.record(legacy::read(event));
+    }
+
+    /// Adds the events of another list.
+    #[doc(hidden)]
+    pub fn merge(&mut self, other: &Events) {
+        for (shown, topic) in other.iter() {
+            let shown = shown.clone();
+            self.record(Event { shown, topic });
         }
     }
 
-    /// Returns all events.
+    /// Returns all events, including those that only administrators may see.
     pub fn all(&self) -> &[ClusterEvent] {
-        &self.0
+        self.0.shown()
+    }
+
+    /// Returns the events that an audience may see.
+    #[doc(hidden)]
+    pub fn visible_to(&self, audience: Audience) -> Vec<ClusterEvent> {
+        let visible = self.iter().filter(|(_, topic)| topic.is_visible_to(audience));
+        visible.map(|(event, _)| event.clone()).collect()
+    }
+
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (&ClusterEvent, Topic)> {
+        self.0.iter()
     }
 }
 
@@ -48,41 +73,25 @@ fn is_routine(event: &ClusterEvent) -> bool {
     !event.is_warning && matches!(event.kind(), Kind::Compaction | Kind::Backup)
 }
 
-/// Creates an event.
-pub(crate) fn event(
-    time_ms: i64,
-    kind: Kind,
-    member: u64,
-    is_warning: bool,
-    description: String,
-) -> ClusterEvent {
-    ClusterEvent {
-        time_ms,
-        kind: kind as i32,
-        member,
-        description,
-        is_warning,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::event::event;
 
     #[test]
     fn events_are_sorted_unique_and_bounded() {
         let mut events = Events::default();
         for time_ms in [2, 1, 2] {
-            events.add(event(time_ms, Kind::Alarm, 0, true, "ä".repeat(1000)));
+            events.record(event(time_ms, Kind::Alarm, 0, true, "ä".repeat(1000)));
         }
         for time_ms in 3..1000 {
-            events.add(event(time_ms, Kind::Compaction, 0, false, String::new()));
+            events.record(event(time_ms, Kind::Compaction, 0, false, String::new()));
         }
         let times: Vec<i64> = events.all().iter().map(|event| event.time_ms).collect();
         assert_eq!((&times[..3], times.len()), (&[1, 2, 900][..], 2 + ROUTINE_MAX));
         assert!(events.all()[0].description.len() < DESCRIPTION_MAX + 4);
         for time_ms in 1000..2000 {
-            events.add(event(time_ms, Kind::Election, 0, false, String::new()));
+            events.record(event(time_ms, Kind::Election, 0, false, String::new()));
         }
         assert_eq!(events.all().len(), EVENTS_MAX);
     }

@@ -1,12 +1,14 @@
 //! Contents of the file in which a member keeps its events: a header, and then for each event its length (2 bytes), its
 //! CRC-32C (4) and the encoded `ClusterEvent`. Integers are big endian.
 //!
-//! The description of an event about a rejected client follows in a field of its own, which earlier versions skip.
+//! A rejected client follows in a field of its own, which earlier versions skip.
 //!
-//! The header is `QRTEVNT1`, and that field has the number 100.
+//! The header is `QRTEVNT1`. That field has the number 101, and is a `RejectedClient` message.
 
+use crate::event::{Event, Topic};
 use crate::events::Events;
-use crate::rejections::{REDACTED, names_client};
+use crate::{legacy, rejections};
+use model::pb::quorate::attribution::v1::RejectedClient;
 use model::pb::quorate::console::v1::ClusterEvent;
 use prost::Message;
 
@@ -21,8 +23,8 @@ impl Events {
     /// Returns the contents of the file.
     pub fn to_file(&self) -> Vec<u8> {
         let mut file = HEADER.to_vec();
-        for event in self.all() {
-            let event = encode(event);
+        for (event, topic) in self.iter() {
+            let event = encode(event, topic);
             file.extend((event.len() as u16).to_be_bytes());
             file.extend(crc32c::crc32c(&event).to_be_bytes());
             file.extend(event);
@@ -40,7 +42,7 @@ impl Events {
             is_damaged |= found.is_none();
             rest = found.as_ref().map_or(&rest[1..], |(_, after)| after);
             if let Some((event, _)) = found {
-                self.add(event);
+                self.record(event);
             }
         }
         is_damaged
@@ -50,26 +52,32 @@ impl Events {
 /// The part of an event that version 0.4 must not read, because it would show it to every user.
 #[derive(Message)]
 struct Restricted {
-    #[prost(string, optional, tag = "100")]
-    description: Option<String>,
+    /// Without its time.
+    #[prost(message, optional, tag = "101")]
+    client: Option<RejectedClient>,
 }
 
-fn encode(event: &ClusterEvent) -> Vec<u8> {
+fn encode(event: &ClusterEvent, topic: Topic) -> Vec<u8> {
     let mut event = event.clone();
-    let description =
-        names_client(&event).then(|| std::mem::replace(&mut event.description, REDACTED.into()));
-    [event.encode_to_vec(), Restricted { description }.encode_to_vec()].concat()
+    let client = topic.party().map(|party| RejectedClient {
+        time_ms: 0,
+        ..rejections::encode(&event, party)
+    });
+    if client.is_some() {
+        event.description = legacy::REDACTED.into();
+    }
+    [event.encode_to_vec(), Restricted { client }.encode_to_vec()].concat()
 }
 
-fn decode(bytes: &[u8]) -> Option<ClusterEvent> {
-    let mut event = ClusterEvent::decode(bytes).ok()?;
-    if let Some(description) = Restricted::decode(bytes).ok()?.description {
-        event.description = description;
+fn decode(bytes: &[u8]) -> Option<Event> {
+    let mut event = legacy::read(ClusterEvent::decode(bytes).ok()?);
+    if let Some(client) = Restricted::decode(bytes).ok()?.client.map(Event::from) {
+        (event.shown.description, event.topic) = (client.shown.description, client.topic);
     }
     Some(event)
 }
 
-fn first_event(bytes: &[u8]) -> Option<(ClusterEvent, &[u8])> {
+fn first_event(bytes: &[u8]) -> Option<(Event, &[u8])> {
     let (len, rest) = bytes.split_first_chunk()?;
     let (checksum, rest) = rest.split_first_chunk()?;
     // Not empty, because zeros would be an event with a valid checksum.
@@ -83,7 +91,7 @@ fn first_event(bytes: &[u8]) -> Option<(ClusterEvent, &[u8])> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::events::event;
+    use crate::event::event;
     use model::pb::quorate::console::v1::cluster_event::Kind;
 
     fn read(file: &[u8]) -> (Vec<ClusterEvent>, bool) {
@@ -97,7 +105,7 @@ mod tests {
     fn damage_at_any_byte_loses_at_most_one_event() {
         let mut events = Events::default();
         for time_ms in 1..=5 {
-            events.add(event(time_ms, Kind::Disk, 7, true, format!("Event {time_ms}.")));
+            events.record(event(time_ms, Kind::Disk, 7, true, format!("Event {time_ms}.")));
         }
         let (file, all) = (events.to_file(), events.all());
         assert_eq!(read(&file), (all.to_vec(), false));
@@ -119,8 +127,11 @@ mod tests {
     fn the_largest_list_fits() {
         let mut events = Events::default();
         for time_ms in i64::MIN..i64::MIN + 600 {
-            events.add(event(time_ms, Kind::Disk, u64::MAX, true, "aä".repeat(1000)));
+            events.record(event(time_ms, Kind::Disk, u64::MAX, true, "aä".repeat(1000)));
         }
+        let (user, address) = (Some("billing"), "2001:db8::1".parse().ok());
+        let client = Event::rejected_client(-1, fair_table::Sender { user, address }, "a".repeat(1000));
+        events.record(client.at(u64::MAX));
         assert!(events.to_file().len() <= Events::FILE_BYTES_MAX);
         assert_eq!(read(&events.to_file()), (events.all().to_vec(), false));
     }

@@ -3,20 +3,30 @@
 //!
 //! Everything is in memory and has a fixed limit. The crate reads no clock and does no I/O: the member passes in what it
 //! observes, with the time in milliseconds since 1970, and writes the file of events.
+//!
+//! An event has a type, which decides who may see it and what it explains. Its description is only for people. The texts
+//! that earlier releases depend on are all in `legacy`.
 
 mod changes;
+mod descriptions;
+mod event;
 mod events;
 mod file;
-mod log;
+mod legacy;
 mod members;
+mod recent;
 mod rejections;
 mod revisions;
 mod series;
 
 pub use changes::{Changes, ClusterState};
+#[doc(hidden)]
+pub use event::{Audience, Event};
 pub use events::Events;
-pub use log::{RecentEvents, event_of_log};
-pub use members::{Latency, MemberSeries};
-pub use rejections::{NO_SUCH_USER, names_client};
+pub use legacy::{Latency, event_of_log};
+#[doc(hidden)]
+pub use legacy::{add_faults, names_client, take_faults};
+pub use members::MemberSeries;
+pub use recent::RecentEvents;
 pub use revisions::RevisionTimes;
 pub use series::Series;

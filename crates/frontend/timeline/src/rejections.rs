@@ -1,51 +1,82 @@
-//! Events about rejected clients, which only administrators may see.
-//!
-//! The released `ClusterEvent` can get neither a field nor a kind, and version 0.5 recognizes these events by their first
-//! words. So their wording is a format between members, and this file is the only one that knows it.
+//! Events about rejected clients. Only administrators may see them, and anyone can cause them.
 
+use crate::event::{Event, EventList, Topic, event};
 use fair_table::{Sender, crowding};
+use model::pb::quorate::attribution::v1::RejectedClient;
 use model::pb::quorate::console::v1::ClusterEvent;
+use model::pb::quorate::console::v1::cluster_event::Kind;
+use std::net::IpAddr;
 
-const PREFIX: &str = "Rejected a ";
-pub(crate) const NAMED: &str = "Rejected a {request} by user {user} from {address}: {reason}.";
-pub(crate) const UNNAMED: &str =
-    "Rejected a further {failures} requests from clients that are too many to name.";
-/// Stands in for such an event where a version that would show it to everyone can read it.
-pub(crate) const REDACTED: &str = "Rejected a client's credentials.";
-/// Ends the reason if the user does not exist.
-#[doc(hidden)]
-pub const NO_SUCH_USER: &str = " (no such user)";
-
-/// Returns whether an event is about a rejected client.
-#[doc(hidden)]
-pub fn names_client(event: &ClusterEvent) -> bool {
-    event.description.starts_with(PREFIX)
+/// Who has caused an event, as far as that is needed to tell a flood from other clients.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Party {
+    /// A checksum, because a record in the file of events has no room for a second copy of the name.
+    user: Option<u32>,
+    address: Option<IpAddr>,
 }
 
-fn sender(event: &ClusterEvent) -> Option<Sender<'_>> {
-    let (_, rest) = event.description.split_once(" by user ")?;
-    let (user, rest) = rest.rsplit_once(" from ")?;
-    let (address, reason) = rest.split_once(": ")?;
-    Some(Sender {
-        user: (!reason.contains(NO_SUCH_USER)).then_some(user),
-        address: address.parse().ok(),
-    })
+impl From<Sender<'_>> for Party {
+    fn from(sender: Sender<'_>) -> Party {
+        Party {
+            user: sender.user.map(|name| crc32c::crc32c(name.as_bytes())),
+            address: sender.address,
+        }
+    }
+}
+
+impl Event {
+    /// Returns an event about a client whose credentials were rejected. [`Event::at`] adds the member.
+    pub fn rejected_client(time_ms: i64, sender: Sender<'_>, description: String) -> Event {
+        rejection(time_ms, sender.into(), description)
+    }
+}
+
+impl From<RejectedClient> for Event {
+    fn from(client: RejectedClient) -> Event {
+        let v4 = <[u8; 4]>::try_from(&client.address[..]).map(IpAddr::from);
+        let v6 = <[u8; 16]>::try_from(&client.address[..]).map(IpAddr::from);
+        let (user, address) = (client.user, v4.or(v6).ok());
+        rejection(client.time_ms, Party { user, address }, client.description)
+    }
+}
+
+fn rejection(time_ms: i64, party: Party, description: String) -> Event {
+    Event {
+        topic: Topic::RejectedClient(party),
+        ..event(time_ms, Kind::Availability, 0, true, description)
+    }
+}
+
+pub(crate) fn encode(event: &ClusterEvent, party: Party) -> RejectedClient {
+    let address = match party.address {
+        Some(IpAddr::V4(address)) => address.octets().to_vec(),
+        Some(IpAddr::V6(address)) => address.octets().to_vec(),
+        None => Vec::new(),
+    };
+    RejectedClient {
+        time_ms: event.time_ms,
+        description: event.description.clone(),
+        user: party.user,
+        address: address.into(),
+    }
 }
 
 /// Removes an event about a client if there are more than `max`: the oldest of the party that has most. The newest event
 /// always stays, or old ones could keep it out.
-pub(crate) fn trim(events: &mut Vec<ClusterEvent>, max: usize) {
-    let positions = Vec::from_iter((0..events.len()).filter(|at| names_client(&events[*at])));
-    if positions.len() <= max {
+pub(crate) fn trim(events: &mut EventList, max: usize) {
+    let parties = events.iter().enumerate();
+    let parties = Vec::from_iter(parties.filter_map(|(at, (_, topic))| Some((at, topic.party()?))));
+    if parties.len() <= max {
         return;
     }
-    let crowding = crowding(
-        positions
-            .iter()
-            .map(|at| sender(&events[*at]).unwrap_or_default()),
-    );
-    let older = positions.iter().zip(crowding).rev().skip(1);
-    if let Some((at, _)) = older.max_by_key(|(_, crowding)| *crowding) {
+    let user = |(_, party): &(usize, Party)| party.user.map(|user| user.to_string());
+    let users = Vec::from_iter(parties.iter().map(user));
+    let crowding = crowding(parties.iter().zip(&users).map(|((_, party), user)| Sender {
+        user: user.as_deref(),
+        address: party.address,
+    }));
+    let older = parties.iter().zip(crowding).rev().skip(1);
+    if let Some(((at, _), _)) = older.max_by_key(|(_, crowding)| *crowding) {
         events.remove(*at);
     }
 }
@@ -53,65 +84,65 @@ pub(crate) fn trim(events: &mut Vec<ClusterEvent>, max: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Events, RecentEvents, event_of_log};
+    use crate::{Audience, Events, RecentEvents};
+    use model::MemberEvent;
 
-    fn rejection(time_ms: i64, user: &str, address: &str, reason: &str) -> ClusterEvent {
-        let fields = [
-            ("request", "login"),
-            ("user", user),
-            ("address", address),
-            ("reason", reason),
-        ];
-        let fields = fields.map(|(name, value)| (name, value.to_owned()));
-        let event = event_of_log("rejected a client's credentials", &fields).unwrap();
-        ClusterEvent { time_ms, ..event }
+    /// Its description says nothing about its type.
+    fn rejected(time_ms: i64, user: Option<&str>, address: &str) -> Event {
+        let address = address.parse().ok();
+        Event::rejected_client(time_ms, Sender { user, address }, format!("Event {time_ms}."))
     }
 
     #[test]
     fn a_flood_pushes_out_neither_other_clients_nor_other_events() {
-        let floods: [fn(i64) -> ClusterEvent; 3] = [
+        let floods: [fn(i64) -> Event; 3] = [
+            |time| rejected(time, Some(&format!("user-{time}")), &format!("2001:db8::{time}")),
             |time| {
-                rejection(
+                rejected(
                     time,
-                    &format!("user-{time}"),
-                    &format!("2001:db8::{time}"),
-                    "wrong",
-                )
-            },
-            |time| {
-                rejection(
-                    time,
-                    "root",
+                    Some("root"),
                     &format!("{}.{}.0.1", 20 + time % 200, time / 200),
-                    "wrong",
                 )
             },
-            |time| rejection(time, &format!("nobody-{time}"), "10.0.0.7", NO_SUCH_USER),
+            |time| rejected(time, None, "10.0.0.7"),
         ];
-        let backup = event_of_log("uploaded a base snapshot", &[]).unwrap();
-        let others = [backup, rejection(1, "billing", "10.0.0.7", "wrong")];
+        let backup = Event::of_member(0, &MemberEvent::BackupRecovered);
+        let others = [backup, rejected(1, Some("billing"), "10.0.0.7")];
+        let shown = others.clone().map(|event| event.shown);
         for flood in floods {
             let (mut events, mut recent) = (Events::default(), RecentEvents::new());
             for event in others.iter().cloned().chain((2..700).map(flood)) {
-                events.add(event.clone());
-                recent.add(event);
+                events.record(event.clone());
+                recent.record(event);
             }
             for kept in [events.all(), &recent.take()] {
-                assert!(kept.starts_with(&others) && kept.ends_with(&[flood(699)]) && kept.len() <= 101);
+                assert!(kept.starts_with(&shown) && kept.ends_with(&[flood(699).shown]) && kept.len() <= 101);
             }
         }
     }
 
-    /// Fault: after a rollback, version 0.4 shows the names in the file to every user.
+    /// Fault: a reworded event, or one that has passed through another member or the file, is shown to every user.
     #[test]
-    fn released_versions_find_no_names_in_the_file() {
-        let mut events = Events::default();
-        events.add(rejection(1, "billing", "10.0.0.7", "wrong"));
-        let file = events.to_file();
-        let released: ClusterEvent = prost::Message::decode(&file[14..]).unwrap();
-        assert_eq!(released.description, REDACTED);
-        let mut read = Events::default();
-        assert!(!read.add_file(&file));
-        assert_eq!(read.all(), events.all());
+    fn only_administrators_see_a_rejected_client_whatever_its_description() {
+        for (user, address) in [
+            (Some("billing"), "10.0.0.7"),
+            (None, "2001:db8::1"),
+            (None, "unix"),
+        ] {
+            let (event, mut recent) = (rejected(1, user, address), RecentEvents::new());
+            recent.record(event.clone());
+            assert_eq!(recent.visible_to(Audience::User, 1), []);
+            let received = Event::from(recent.rejected_clients(1).remove(0));
+            assert_eq!(received, event);
+
+            let (mut events, mut restarted) = (Events::default(), Events::default());
+            events.record(received);
+            assert!(!restarted.add_file(&events.to_file()));
+            for events in [events, restarted] {
+                assert_eq!(Vec::from_iter(events.iter()), [(&event.shown, event.topic)]);
+                assert_eq!(events.visible_to(Audience::User), []);
+                assert_eq!(events.visible_to(Audience::Administrator), events.all());
+            }
+        }
     }
 }

@@ -3,9 +3,9 @@
 //! Their requests look like those of 0.5, so this member asks for the version before it answers. Members never pass on the
 //! reports of others.
 
-use gateway::NamesClients;
 use membership::Version;
 use model::MemberId;
+use model::pb::quorate::console::v1::MemberHealth;
 use rafthttp::Peers;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -53,8 +53,9 @@ impl Disclosure {
     }
 
     /// Returns a report as a member may see it. It has no names unless the member's version is known.
-    pub(super) async fn filter<R: NamesClients>(&self, report: R, member: MemberId) -> R {
-        let redacted = report.clone().redacted();
+    pub(super) async fn filter(&self, report: MemberHealth, member: MemberId) -> MemberHealth {
+        let mut redacted = report.clone();
+        monitor::redact(&mut redacted);
         if redacted == report || !self.may_learn_names(member).await {
             return redacted;
         }

@@ -382,10 +382,6 @@ impl peer::Requests for PeerRequestHandler {
             .ok_or(Rejection::Stopped)
     }
 
-    async fn status_for(&self, member: MemberId) -> Result<MemberStatus, Rejection> {
-        Ok(self.status.disclosure.filter(self.status()?, member).await)
-    }
-
     async fn health_for(&self, member: MemberId) -> Result<MemberHealth, Rejection> {
         Ok(self.status.disclosure.filter(self.health()?, member).await)
     }

@@ -1,6 +1,8 @@
 //! The failure that leads to a repair, and the metrics of repairs.
 
 use config::Config;
+use model::{EventQueue, MemberEvent};
+use node::Environment;
 use prometheus::{IntCounter, IntGauge, Registry};
 use startup::repair::{Damage, Record};
 use std::fmt;
@@ -22,6 +24,17 @@ impl fmt::Display for Corrupt {
 }
 
 impl std::error::Error for Corrupt {}
+
+/// Records the damage for which a repair has begun after this failure, unless the node has found and recorded it.
+pub(crate) fn record_diagnosis(config: &Config, failure: &anyhow::Error, events: &EventQueue) {
+    if !failure.is::<Corrupt>()
+        && let Ok(Some(record)) = Record::load(&config.data_dir)
+    {
+        let (part, reason) = (record.damage.part.name(), record.damage.reason);
+        let now = node::SystemEnvironment.time_of_day();
+        events.push(now, MemberEvent::CorruptFiles { part, reason });
+    }
+}
 
 /// Adds the metrics about earlier repairs. They come from the data directory, so they outlast restarts.
 pub fn register_metrics(config: &Config, registry: &Registry) -> anyhow::Result<()> {

@@ -13,4 +13,6 @@ pub(crate) struct Host {
     pub stops_abruptly: bool,
     /// After a signal, the process exits as soon as the store is flushed.
     pub exits: bool,
+    /// Outlasts a restart, so that the events of a repair reach the timeline.
+    pub(crate) events: model::EventQueue,
 }

@@ -83,12 +83,6 @@ pub trait Requests: Send + Sync + 'static {
         Err(Rejection::Stopped)
     }
 
-    /// Like [`status`](Self::status), with only what the member that asks may learn.
-    #[doc(hidden)]
-    async fn status_for(&self, _member: MemberId) -> Result<MemberStatus, Rejection> {
-        self.status()
-    }
-
     /// Like [`health`](Self::health), with only what the member that asks may learn.
     #[doc(hidden)]
     async fn health_for(&self, _member: MemberId) -> Result<MemberHealth, Rejection> {

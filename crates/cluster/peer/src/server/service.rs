@@ -203,8 +203,8 @@ impl Peer for Service {
         &self,
         request: Request<MemberStatusRequest>,
     ) -> Result<Response<MemberStatus>, Status> {
-        let sender = self.authenticate(&request)?;
-        into_response(self.requests.status_for(sender.member).await)
+        self.authenticate(&request)?;
+        into_response(self.requests.status())
     }
 
     async fn announce_traces(

@@ -5,7 +5,6 @@ use super::message::query;
 use crate::call::response_body::ResponseBody;
 use crate::shared::Shared;
 use bytes::Bytes;
-use console::pb::finding::Kind;
 use http::{HeaderValue, Method, Response, StatusCode, Uri, header};
 use model::Rejection;
 use model::pb::etcdserverpb::{AlarmType, RangeRequest};
@@ -54,19 +53,8 @@ async fn unhealthy_reason(shared: &Shared, uri: &Uri, serializable: bool) -> Opt
 }
 
 async fn read(shared: &Shared, serializable: bool) -> Result<(), String> {
-    if !serializable && !shared.opening.is_open() {
-        return Err("member does not serve clients yet".into());
-    }
-    for finding in shared.node.findings().into_iter().filter(|_| !serializable) {
-        match finding.kind() {
-            Kind::Settings => return Err(finding.detail),
-            Kind::Lagging => return Err("member lags behind the others".into()),
-            _ => {}
-        }
-    }
-    // The member still serves, but only until its memory is full.
-    if !serializable && shared.node.raft().writing_for() > 2 * shared.node.election_timeout() {
-        return Err("the disk of the log has stalled".into());
+    if !serializable && let Some(reason) = shared.monitor.unready_reason() {
+        return Err(reason);
     }
     let request = RangeRequest {
         key: Bytes::from_static(&[0]),

@@ -7,7 +7,6 @@ use super::renewal_queue::{Numbered, RenewalQueue};
 use crate::shared::Shared;
 use crate::shared::attribution::{address_of, lease_client};
 use crate::shared::caller::Credentials;
-use crate::shared::health::auth_failures::User;
 use crate::shared::library::Library;
 use crate::status::{rejected, status};
 use crate::transport::client::Phase;
@@ -16,6 +15,7 @@ use attribution::LeaseClient;
 use futures::Stream;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Rejection};
+use monitor::User;
 use node::BoxFuture;
 use quoting::Name;
 use std::collections::VecDeque;
@@ -113,8 +113,7 @@ impl KeepAlives {
         let is = |rejection: Rejection| status.message() == rejection.message();
         let keeps_dead_token = is(Rejection::InvalidAuthToken) && !self.library.logs_in_for_streams();
         if keeps_dead_token || is(Rejection::PermissionDenied) || is(Rejection::UserEmpty) {
-            let failures = &self.shared.health.auth_failures;
-            failures.report(
+            self.shared.monitor.report_rejection(
                 "lease renewal",
                 self.rejected_user(lease),
                 &self.address,
@@ -126,7 +125,9 @@ impl KeepAlives {
     fn rejected_user(&self, lease: LeaseId) -> User {
         let user = match (self.shared.identify_now(&self.credentials), &self.credentials) {
             (Some(Ok(caller)), _) => caller.username,
-            (_, Credentials::Token(token)) => self.shared.health.dead_tokens.user(token, self.client.user()),
+            (_, Credentials::Token(token)) => {
+                self.shared.monitor.user_of_dead_token(token, self.client.user())
+            }
             _ => String::new(),
         };
         if !user.is_empty() {

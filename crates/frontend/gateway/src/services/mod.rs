@@ -23,7 +23,7 @@ mod watch;
 mod watch_memory;
 mod watch_permissions;
 
-pub(crate) use self::console::{Recording, member_status, observations_for_peer};
+pub(crate) use self::console::observations_for_peer;
 pub(crate) use kv::{reads_one_key, returns_many_values, returns_values, unexpected_response};
 pub(crate) use snapshot::SNAPSHOTS_MAX;
 

@@ -83,13 +83,24 @@ impl LoadMeter {
         self.load.lock().add(source, key, usage, weight);
     }
 
-    pub(crate) fn end_window(&self, now: Duration) {
+    fn end_window(&self, now: Duration) {
         self.sampler.end_window();
         self.load.lock().end_window(now);
     }
 
     pub(crate) fn report(&self, totals: bool, now: Duration) -> pb::Observations {
         self.load.lock().report(totals, now)
+    }
+}
+
+/// Ends a window of the load at regular intervals, until it is dropped.
+pub(crate) async fn end_windows(shared: Arc<Shared>) {
+    /// The monitor wakes up at the same interval.
+    const WINDOW: Duration = Duration::from_secs(9);
+    let mut ticks = shared.monitor.interval(WINDOW);
+    loop {
+        ticks.tick().await;
+        shared.load.end_window(shared.started.elapsed());
     }
 }
 

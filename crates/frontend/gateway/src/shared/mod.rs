@@ -3,18 +3,16 @@
 pub(crate) mod accounting;
 pub(crate) mod attribution;
 pub(crate) mod caller;
-pub(crate) mod client_names;
-pub(crate) mod health;
 pub(crate) mod leader_loss;
 pub(crate) mod library;
 pub(crate) mod metrics;
+pub(crate) mod monitoring;
 pub(crate) mod opening;
 #[cfg(feature = "console")]
 pub(crate) mod preview_queue;
 #[cfg(feature = "console")]
 pub(crate) mod query_thread;
 pub(crate) mod quorum_loss;
-pub(crate) mod recorded;
 pub(crate) mod refused_calls;
 pub(crate) mod rpc_thread;
 pub(crate) mod slow_requests;
@@ -29,8 +27,8 @@ use accounting::Accounting;
 use admission::memory::MemoryAccount;
 use metrics::Metrics;
 use model::pb::etcdserverpb as pb;
+use monitor::Monitor;
 use quorum_loss::QuorumLoss;
-use recorded::Recorder;
 use slow_requests::SlowRequests;
 use std::sync::Arc;
 use std::time::Instant;
@@ -47,7 +45,6 @@ pub(crate) struct Shared {
     /// True while no leader has been known for longer than an election takes.
     pub leaderless: watch::Receiver<bool>,
     pub quorum_loss: QuorumLoss,
-    pub health: health::Health,
     pub opening: opening::Opening,
     /// Number of running defragmentations.
     pub defragmenting: watch::Sender<usize>,
@@ -64,8 +61,7 @@ pub(crate) struct Shared {
     pub queries: query_thread::QueryThread,
     #[cfg(feature = "console")]
     pub previews: preview_queue::PreviewQueue,
-    /// Keeps the recent past for the console.
-    pub recorder: Recorder,
+    pub(crate) monitor: Arc<Monitor>,
     pub(crate) load: attribution::LoadMeter,
     pub slow_requests: SlowRequests,
     /// `None` unless clients have limits, or requests are recorded.

@@ -14,7 +14,7 @@ pub(crate) struct EventsFile {
 }
 
 impl EventsFile {
-    pub fn new(data_dir: &Path) -> EventsFile {
+    pub(crate) fn new(data_dir: &Path) -> EventsFile {
         EventsFile {
             path: data_dir.join("member/events"),
             saved: Vec::new(),
@@ -23,7 +23,7 @@ impl EventsFile {
     }
 
     /// Returns the intact events in the file.
-    pub fn load(&self) -> Events {
+    pub(crate) fn load(&self) -> Events {
         let (mut events, file) = (Events::default(), self.path.display());
         match side_file::read(&self.path, Events::FILE_BYTES_MAX as u64) {
             Ok(contents) if events.add_file(&contents) => {
@@ -39,12 +39,12 @@ impl EventsFile {
     }
 
     /// Returns whether the file has these contents.
-    pub fn has(&self, contents: &[u8]) -> bool {
+    pub(crate) fn has(&self, contents: &[u8]) -> bool {
         self.saved == contents
     }
 
     /// Replaces the contents. After a crash of the process, the file has the old or the new ones.
-    pub fn save(&mut self, contents: Vec<u8>) {
+    pub(crate) fn save(&mut self, contents: Vec<u8>) {
         let result = side_file::write(&self.path, &contents);
         match &result {
             Ok(()) => self.saved = contents,

@@ -3,6 +3,7 @@
 //! Anyone can cause these, so the log and the problem list name only a few clients. A flood gives way to other clients, and
 //! whatever is left out is counted.
 
+use crate::system::time_ms;
 use console::pb::finding::Kind;
 use console::pb::{Finding, MemberHealth};
 use fair_table::{Sender, crowding};
@@ -13,6 +14,7 @@ use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
+use timeline::Event;
 use tokio::time::Instant;
 
 /// Clients that the problem list names.
@@ -28,7 +30,7 @@ const SUMMARY: &str = "it keeps rejecting the credentials of some clients";
 
 /// The user of a rejected request.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) enum User {
+pub enum User {
     Existing(Name),
     /// A name that was tried in a login.
     Missing(Name),
@@ -88,33 +90,40 @@ pub(crate) struct AuthFailures(Mutex<(ProblemList, LogLimit)>);
 
 impl AuthFailures {
     /// Reports a failed login under any name.
-    pub(crate) fn report_login(&self, auth: &auth::AuthSnapshot, name: &str, address: &str, reason: &str) {
+    pub(crate) fn report_login(
+        &self,
+        auth: &auth::AuthSnapshot,
+        name: &str,
+        address: &str,
+        reason: &str,
+    ) -> Option<Event> {
         if matches!(auth.credentials(name), Err(model::Rejection::AuthFailed)) {
-            let reason = format!("{reason}{}", timeline::NO_SUCH_USER);
-            self.report("login", User::Missing(Name::new(name)), address, &reason);
+            let reason = format!("{reason} (no such user)");
+            self.report("login", User::Missing(Name::new(name)), address, &reason)
         } else {
-            self.report("login", User::Existing(Name::new(name)), address, reason);
+            self.report("login", User::Existing(Name::new(name)), address, reason)
         }
     }
 
-    /// `request` is a noun, such as "login".
-    pub(crate) fn report(&self, request: &'static str, user: User, address: &str, reason: &str) {
+    /// `request` is a noun, such as "login". Returns an event whenever it logs a line.
+    pub(crate) fn report(
+        &self,
+        request: &'static str,
+        user: User,
+        address: &str,
+        reason: &str,
+    ) -> Option<Event> {
         let address = address.parse().ok();
         let client = Client {
             request,
             user,
             address,
         };
-        if let Some(failures) = self.count(&client) {
-            tracing::warn!(
-                request,
-                user = %client.user,
-                address = client.address(),
-                reason,
-                failures,
-                "rejected a client's credentials"
-            );
-        }
+        let failures = self.count(&client)?;
+        let (user, address) = (&client.user, client.address());
+        tracing::warn!(request, %user, address, reason, failures, "rejected a client's credentials");
+        let description = format!("Rejected a {request} by user {user} from {address}: {reason}.");
+        Some(Event::rejected_client(time_ms(), client.sender(), description))
     }
 
     /// Returns the client's number of failures if it is time to log them.
@@ -126,11 +135,12 @@ impl AuthFailures {
     }
 
     /// Logs the number of failures whose clients the log has not named. Call every few seconds.
-    pub(crate) fn log_unnamed(&self) {
-        let unnamed = self.0.lock().1.take_unnamed(Instant::now());
-        if let Some(failures) = unnamed {
-            tracing::warn!(failures, "rejected the credentials of further clients");
-        }
+    pub(crate) fn report_unnamed(&self) -> Option<Event> {
+        let failures = self.0.lock().1.take_unnamed(Instant::now())?;
+        tracing::warn!(failures, "rejected the credentials of further clients");
+        let description =
+            format!("Rejected a further {failures} requests from clients that are too many to name.");
+        Some(Event::rejected_client(time_ms(), Sender::default(), description))
     }
 
     pub(super) fn finding(&self) -> Option<Finding> {
@@ -268,7 +278,7 @@ impl LogLimit {
 }
 
 /// Removes the names and addresses, which only administrators may see.
-pub(crate) fn redact(health: &mut MemberHealth) {
+pub fn redact(health: &mut MemberHealth) {
     for finding in health
         .findings
         .iter_mut()

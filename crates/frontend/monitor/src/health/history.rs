@@ -1,11 +1,9 @@
 //! The size of old revisions. Measuring it reads all changes since the last compaction, so that happens only near the quota,
 //! and only while someone looks.
 
-use crate::transport::client::Phase;
 use parking_lot::Mutex;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// The pause after a measurement, as a multiple of its duration.
@@ -30,7 +28,11 @@ struct Measurement {
 
 impl HistorySize {
     /// Returns the last result if the store is about as large as then. Starts another measurement if one is due.
-    pub fn get(&self, node: &node::Handle, phase: &watch::Receiver<Phase>) -> Option<i64> {
+    pub(crate) fn get(
+        &self,
+        node: &node::Handle,
+        is_stopping: impl Fn() -> bool + Send + 'static,
+    ) -> Option<i64> {
         let status = node.status(&node.root()).ok()?;
         let (in_use, quota, revision) = (
             status.db_size_in_use,
@@ -48,15 +50,15 @@ impl HistorySize {
             |last: Measurement| (last.revision != revision || last.in_use != in_use) && begin >= last.next;
         if !state.is_running && state.last.is_none_or(is_outdated) {
             state.is_running = true;
-            let (state, view, phase) = (Arc::clone(&self.0), node.view(), phase.clone());
+            let (state, view) = (Arc::clone(&self.0), node.view());
             tokio::task::spawn_blocking(move || {
                 let mut bytes = 0;
                 let read = view.visit_history_sizes(&mut |_, size| {
                     bytes += size as i64;
-                    if *phase.borrow() == Phase::Serving {
-                        ControlFlow::Continue(())
-                    } else {
+                    if is_stopping() {
                         ControlFlow::Break(())
+                    } else {
+                        ControlFlow::Continue(())
                     }
                 });
                 let next = Instant::now() + begin.elapsed() * PAUSE_FACTOR;

@@ -4,11 +4,11 @@ use prometheus::proto::{Metric, MetricFamily};
 use std::cell::RefCell;
 
 pub(super) struct Interval<'a> {
-    pub before: &'a [MetricFamily],
-    pub now: &'a [MetricFamily],
-    pub unix_seconds: f64,
+    pub(crate) before: &'a [MetricFamily],
+    pub(crate) now: &'a [MetricFamily],
+    pub(crate) unix_seconds: f64,
     /// The metrics that were looked at. Only they are kept for the next interval.
-    pub used: RefCell<Vec<&'static str>>,
+    pub(crate) used: RefCell<Vec<&'static str>>,
 }
 
 #[derive(Clone, Copy)]
@@ -18,7 +18,7 @@ pub(super) struct Series<'a> {
 }
 
 impl<'a> Interval<'a> {
-    pub fn series(&self, name: &'static str) -> impl Iterator<Item = Series<'a>> + use<'a> {
+    pub(crate) fn series(&self, name: &'static str) -> impl Iterator<Item = Series<'a>> + use<'a> {
         self.used.borrow_mut().push(name);
         let [before, now] = [self.before, self.now].map(|families| {
             families
@@ -29,13 +29,13 @@ impl<'a> Interval<'a> {
         now.iter().map(move |now| Series { before, now })
     }
 
-    pub fn gauge(&self, name: &'static str) -> f64 {
+    pub(crate) fn gauge(&self, name: &'static str) -> f64 {
         self.series(name).map(Series::gauge).sum()
     }
 }
 
 impl<'a> Series<'a> {
-    pub fn label(self, name: &str) -> &'a str {
+    pub(crate) fn label(self, name: &str) -> &'a str {
         self.now
             .get_label()
             .iter()
@@ -43,11 +43,11 @@ impl<'a> Series<'a> {
             .map_or("", |label| label.value())
     }
 
-    pub fn has_labels_of(self, other: Series<'_>) -> bool {
+    pub(crate) fn has_labels_of(self, other: Series<'_>) -> bool {
         self.now.get_label() == other.now.get_label()
     }
 
-    pub fn gauge(self) -> f64 {
+    pub(crate) fn gauge(self) -> f64 {
         self.now.get_gauge().get_value()
     }
 
@@ -59,7 +59,7 @@ impl<'a> Series<'a> {
         value(self.now) - before.map_or(0.0, &value)
     }
 
-    pub fn increase(self) -> f64 {
+    pub(crate) fn increase(self) -> f64 {
         self.change(|metric| metric.get_counter().get_value())
     }
 
@@ -67,13 +67,13 @@ impl<'a> Series<'a> {
         self.change(|metric| metric.get_histogram().get_sample_count() as f64)
     }
 
-    pub fn mean(self) -> Option<f64> {
+    pub(crate) fn mean(self) -> Option<f64> {
         let samples = self.samples();
         (samples > 0.0).then(|| self.change(|metric| metric.get_histogram().get_sample_sum()) / samples)
     }
 
     /// Returns whether more than one sample in a hundred is certainly above the limit.
-    pub fn p99_exceeds(self, limit: f64) -> bool {
+    pub(crate) fn p99_exceeds(self, limit: f64) -> bool {
         let above = self.change(|metric| {
             let histogram = metric.get_histogram();
             let below = histogram

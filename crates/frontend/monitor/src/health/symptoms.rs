@@ -115,7 +115,7 @@ pub(crate) struct Symptoms {
 
 impl Symptoms {
     /// Takes the next reading. `peers` are the other members that use Quorate's protocol.
-    pub fn read(&mut self, mut now: Vec<MetricFamily>, peers: &[u64], time_ms: i64) {
+    pub(crate) fn read(&mut self, mut now: Vec<MetricFamily>, peers: &[u64], time_ms: i64) {
         // Nearly all pairs of a method and a code never occur.
         for family in now
             .iter_mut()

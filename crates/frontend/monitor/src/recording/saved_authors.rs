@@ -1,9 +1,9 @@
 //! Keeps the authors and times of revisions over a restart. No failure here stops the member.
 
 use super::revision_times::catch_up;
-use crate::shared::Shared;
-use crate::shared::recorded::authors_file::{BYTES_MAX, Saved};
-use crate::shared::recorded::side_file;
+use crate::files::authors_file::{BYTES_MAX, Saved};
+use crate::files::side_file;
+use crate::monitor::Monitor;
 use mvcc::Read;
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
@@ -19,15 +19,15 @@ const BYTES_PER_SECOND: usize = 8 << 10;
 
 #[derive(Clone)]
 pub(super) struct SavedAuthors {
-    shared: Arc<Shared>,
+    monitor: Arc<Monitor>,
     /// Whether the file has been read: an earlier write would lose its contents. Locked during a write.
     is_loaded: Arc<Mutex<bool>>,
 }
 
 impl SavedAuthors {
-    pub(super) fn new(shared: &Arc<Shared>) -> SavedAuthors {
+    pub(super) fn new(monitor: &Arc<Monitor>) -> SavedAuthors {
         SavedAuthors {
-            shared: Arc::clone(shared),
+            monitor: Arc::clone(monitor),
             is_loaded: Arc::default(),
         }
     }
@@ -35,8 +35,8 @@ impl SavedAuthors {
     /// Reads the file, and then writes it after changes until it is dropped.
     pub(super) async fn run(&self) {
         // Only a member that has caught up can prove that it continues the file's history.
-        let mut leader = self.shared.node.leader_watch();
-        while leader.wait_for(Option::is_some).await.is_err() || !catch_up(&self.shared).await {
+        let mut leader = self.monitor.node.leader_watch();
+        while leader.wait_for(Option::is_some).await.is_err() || !catch_up(&self.monitor).await {
             sleep(INTERVAL / 10).await;
         }
         match self.load().await {
@@ -49,9 +49,9 @@ impl SavedAuthors {
         let (mut saved, mut has_failed) = (None, false);
         loop {
             // Read before the pause, during which its time is recorded.
-            let revision = Some(self.shared.node.view().revision());
+            let revision = Some(self.monitor.node.view().revision());
             sleep(INTERVAL).await;
-            if saved == Some(self.shared.node.view().revision()) {
+            if saved == Some(self.monitor.node.view().revision()) {
                 continue;
             }
             match self.save().await {
@@ -70,14 +70,14 @@ impl SavedAuthors {
     }
 
     async fn load(&self) -> io::Result<()> {
-        let (path, lineage) = (self.path(), self.shared.node.applied_lineage());
+        let (path, lineage) = (self.path(), self.monitor.node.applied_lineage());
         let read =
             move || Saved::decode(&side_file::read(&path, BYTES_MAX)?, &lineage).map_err(io::Error::other);
         let saved = spawn_blocking(read).await??;
         for author in saved.authors {
-            self.shared.node.ledger().lock().restore_author(author);
+            self.monitor.node.ledger().lock().restore_author(author);
         }
-        self.shared.recorder.0.lock().revisions.restore(&saved.times);
+        self.monitor.recorded.lock().revisions.restore(&saved.times);
         Ok(())
     }
 
@@ -87,8 +87,8 @@ impl SavedAuthors {
         if !*is_loaded {
             return Ok(0);
         }
-        let node = &self.shared.node;
-        let times = self.shared.recorder.0.lock().revisions.save();
+        let node = &self.monitor.node;
+        let times = self.monitor.recorded.lock().revisions.save();
         let (revision, mut authors) = (node.view().revision().0, node.ledger().lock().save_authors());
         let (path, lineage) = (self.path(), node.applied_lineage());
         let write = move || {
@@ -105,6 +105,6 @@ impl SavedAuthors {
     }
 
     fn path(&self) -> PathBuf {
-        self.shared.options.console.data_dir.join("member/authors")
+        self.monitor.options.data_dir.join("member/authors")
     }
 }

@@ -2,15 +2,15 @@
 //!
 //! Those have no `MemberHealth`. They send and expect the text as one of the recent events in a status.
 
-use console::pb::finding::Kind;
-use console::pb::{ClusterEvent, Finding, MemberStatus, cluster_event};
+use model::pb::quorate::console::v1::finding::Kind;
+use model::pb::quorate::console::v1::{ClusterEvent, Finding, MemberStatus, cluster_event};
 
 const PREFIX: &str = "Still reports: ";
 /// Earlier releases add the event to their list once for each time that it has.
 const REPEAT_MS: i64 = 600_000;
 
 /// Adds those findings that the overview does not show otherwise.
-pub(super) fn add(findings: &[Finding], time_ms: i64, status: &mut MemberStatus) {
+pub fn add_faults(findings: &[Finding], time_ms: i64, status: &mut MemberStatus) {
     let shown = [
         Kind::NoLeader,
         Kind::StoreFull,
@@ -31,7 +31,7 @@ pub(super) fn add(findings: &[Finding], time_ms: i64, status: &mut MemberStatus)
 }
 
 /// Removes and returns the faults in a status; empty if there are none.
-pub(super) fn take(status: &mut MemberStatus) -> String {
+pub fn take_faults(status: &mut MemberStatus) -> String {
     let event = status
         .recent_events
         .pop_if(|event| event.description.starts_with(PREFIX));
@@ -50,11 +50,11 @@ mod tests {
             Kind::NoLeader.found("etcdserver: no leader"),
             Kind::StoreFull.found("memberID:1 alarm:NOSPACE"),
         ];
-        add(&errors, 1, &mut status);
-        assert_eq!(take(&mut status), "");
+        add_faults(&errors, 1, &mut status);
+        assert_eq!(take_faults(&mut status), "");
         errors.push(Kind::CorruptFiles.found("the store is corrupt: bad block"));
-        add(&errors, 1, &mut status);
-        assert_eq!(take(&mut status), "the store is corrupt: bad block");
+        add_faults(&errors, 1, &mut status);
+        assert_eq!(take_faults(&mut status), "the store is corrupt: bad block");
         assert_eq!(status, MemberStatus::default());
     }
 }

@@ -2,7 +2,7 @@
 
 use model::pb::etcdserverpb::{AlarmMember, AlarmType, Member};
 use model::pb::quorate::console::v1::{ClusterEvent, MemberOverview, MemberStatus};
-use timeline::{Changes, ClusterState, Events, event_of_log};
+use timeline::{Audience, Changes, ClusterState, Event, Events, RecentEvents};
 
 /// Three members that have run for an hour, as member 1 sees them. Member 3 leads.
 struct Cluster {
@@ -90,11 +90,9 @@ fn elections_have_their_reason() {
     assert_eq!(cluster.elect(2), ["3! Restarted.", reason]);
 
     let mut cluster = Cluster::new();
-    let handover = ClusterEvent {
-        time_ms: cluster.time_ms + 500,
-        ..event_of_log("leadership transfer starting", &[]).unwrap()
-    };
-    cluster.leader_status().recent_events.push(handover);
+    let (time_ms, mut recent) = (cluster.time_ms + 500, RecentEvents::new());
+    recent.record(Event::of_member(time_ms, &model::MemberEvent::TransferStarted));
+    cluster.leader_status().recent_events = recent.visible_to(Audience::User, time_ms);
     let reason = "2 Elected leader (term 3). The previous leader m3 handed over.";
     assert_eq!(cluster.elect(2), ["3 Hands over the leadership.", reason]);
 

@@ -259,7 +259,7 @@ impl Host for MemberHost {
     }
 
     fn times(&self, changes: &[Change]) -> Vec<RevisionTime> {
-        self.shared.recorder.times(changes)
+        self.shared.monitor.times(changes)
     }
 }
 

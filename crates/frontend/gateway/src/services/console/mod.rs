@@ -3,15 +3,8 @@
 
 #[cfg(feature = "console")]
 mod call;
-mod faults;
-mod recorder;
-mod revision_times;
-mod saved_authors;
-mod status;
 
 pub(crate) use self::attribution::observations_for_peer;
-pub(crate) use recorder::Recording;
-pub(crate) use status::member_status;
 
 use super::range_stream::read_error;
 use crate::messages::grpc_body::GrpcBody;
@@ -24,6 +17,7 @@ use crate::status::status as to_status;
 use api::quorate::console::v1::console_server;
 use console::pb;
 use model::{KeyRange, Rejection};
+use monitor::Audience;
 use prost::Message;
 use std::sync::Arc;
 use tonic::{Request, Response, Status, async_trait};
@@ -61,7 +55,7 @@ impl Console {
             let message = *request.get_ref();
             let (overview, mut extension) = self.extended_overview(&request).await?;
             if message.with_timeline {
-                extension.member_samples = self.0.recorder.member_samples(message.samples_after_ms);
+                extension.member_samples = self.0.monitor.member_samples(message.samples_after_ms);
             }
             let fields = vec![extension.encode_to_vec().into()];
             Ok(unary::write_with_encoded_fields(
@@ -81,7 +75,14 @@ impl Console {
             .0
             .caller_of(api::methods::Rpc::ConsoleOverview, request)
             .await?;
-        status::overview(&self.0, &caller, request.get_ref()).await
+        let node = &self.0.node;
+        node.authorize_user(&caller).map_err(to_status)?;
+        let audience = || match node.authorize_root(&caller) {
+            Ok(()) => Audience::Administrator,
+            Err(_) => Audience::User,
+        };
+        let overview = self.0.monitor.overview(request.get_ref(), audience);
+        overview.await.map_err(read_error)
     }
 }
 

@@ -62,9 +62,9 @@ impl<'a> Spill<'a> {
             return Ok(None);
         }
         let dir = &self.shared.options.console.data_dir;
-        let disk = rustix::fs::statvfs(dir)?;
+        let (free_bytes, _) = monitor::disk(dir)?;
         // A full disk would stop the member.
-        if disk.f_bavail.saturating_mul(disk.f_frsize) / 2 < files_bytes {
+        if free_bytes as u64 / 2 < files_bytes {
             return Err(io::Error::other(
                 "the snapshot is read too slowly, and the member has no disk space to buffer it",
             ));

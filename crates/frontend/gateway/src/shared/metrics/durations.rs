@@ -46,11 +46,18 @@ impl Durations {
     }
 }
 
-impl Durations {
+/// Reads the histograms of [`Durations`].
+pub(crate) struct CallCounters(HistogramVec);
+
+impl CallCounters {
+    pub(super) fn of(durations: &Durations) -> CallCounters {
+        CallCounters(durations.vec.clone())
+    }
+
     /// Returns the counters of all methods that have been called.
-    pub fn calls(&self) -> Vec<MethodCalls> {
+    pub(crate) fn read(&self) -> Vec<MethodCalls> {
         let mut calls: BTreeMap<String, MethodCalls> = BTreeMap::new();
-        for metric in self.vec.collect().iter().flat_map(|family| family.get_metric()) {
+        for metric in self.0.collect().iter().flat_map(|family| family.get_metric()) {
             let label = |name| {
                 let labels = metric.get_label().iter();
                 labels

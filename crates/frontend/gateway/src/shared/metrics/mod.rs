@@ -6,7 +6,7 @@ mod sum;
 
 use api::methods::Rpc;
 use api::status::CODES;
-use console::pb::MethodCalls;
+pub(crate) use durations::CallCounters;
 use durations::{Durations, WatchSend};
 use parking_lot::Mutex;
 use prometheus::{
@@ -224,8 +224,8 @@ impl Metrics {
     }
 
     /// Returns the counters of the methods that are requests to the state machine.
-    pub fn calls(&self) -> Vec<MethodCalls> {
-        self.durations.calls()
+    pub fn calls(&self) -> CallCounters {
+        CallCounters::of(&self.durations)
     }
 
     /// Counts a stream that failed while receiving.

@@ -3,10 +3,10 @@
 use crate::services::console::call::Call;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
-use crate::shared::recorded::time_ms;
 use attribution::pb;
 use model::KeyRange;
 use model::pb::etcdserverpb::RangeRequest;
+use monitor::time_ms;
 use mvcc::{Kv, Read, View};
 use node::Caller;
 use tonic::Status;
@@ -48,11 +48,8 @@ fn author(shared: &Shared, caller: &Caller, change: pb::KeyRevision) -> Result<O
     }
     let mut author = node.ledger().lock().author(revision);
     (author.time_ms, author.error_ms) = shared
-        .recorder
-        .0
-        .lock()
-        .revisions
-        .time(revision, time_ms())
+        .monitor
+        .revision_time(revision, time_ms())
         .unwrap_or_default();
     Ok(Some(author))
 }

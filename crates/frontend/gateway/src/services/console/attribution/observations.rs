@@ -1,11 +1,11 @@
 //! Collects what the members have seen of their clients. They exchange this only to answer a query.
 
 use crate::shared::Shared;
-use crate::shared::recorded::time_ms;
 use attribution::pb::key_watcher::State;
 use attribution::{LeaseClient, pb};
 use futures::future::join_all;
 use model::{EventKind, LeaseId, LogIndex, Revision};
+use monitor::time_ms;
 use std::time::Duration;
 
 /// Time after which a member counts as missing.
@@ -57,6 +57,12 @@ pub(crate) async fn observations_for_peer(
     shared: &Shared,
     request: pb::ObservationsRequest,
 ) -> Option<pb::Observations> {
+    if request.rejected_clients {
+        return Some(pb::Observations {
+            rejected_clients: shared.monitor.rejected_clients(),
+            ..Default::default()
+        });
+    }
     let applied = shared.node.wait_applied(LogIndex(request.applied_index));
     tokio::time::timeout(FETCH_TIMEOUT, applied).await.ok()?.ok()?;
     let watchers = match request.watched {
@@ -159,7 +165,7 @@ pub(super) fn key_times(shared: &Shared, key: &pb::LeasedKey) -> (i64, i64) {
 /// Returns the time of a revision, or 0 if its age could be wrong by more than two seconds and a tenth.
 pub(super) fn time_of(shared: &Shared, revision: i64) -> i64 {
     let now_ms = time_ms();
-    let time = shared.recorder.0.lock().revisions.time(revision, now_ms);
+    let time = shared.monitor.revision_time(revision, now_ms);
     match time {
         Some((time_ms, error_ms)) if error_ms <= 2000 + (now_ms - time_ms) / 10 => time_ms,
         _ => 0,

@@ -1,0 +1,126 @@
+//! Takes the gateway's reports of rejected clients, and reports the member's problems: to the console, to health checks and
+//! as a metric.
+
+use super::auth_failures::User;
+use super::{alone, leased_keys};
+use crate::monitor::Monitor;
+use console::pb::finding::Kind;
+use console::pb::{Finding, MemberHealth};
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::MetricFamily;
+use prometheus::{IntGaugeVec, Opts, Registry};
+use std::sync::{Arc, Weak};
+use timeline::Event;
+
+impl Monitor {
+    /// Reports a failed login under any name.
+    pub fn report_login(&self, name: &str, address: &str, reason: &str) {
+        let failures = &self.health.auth_failures;
+        self.record(failures.report_login(&self.node.auth(), name, address, reason));
+    }
+
+    /// Reports a request whose credentials were rejected. `request` is a noun, such as "lease renewal".
+    pub fn report_rejection(&self, request: &'static str, user: User, address: &str, reason: &str) {
+        self.record(self.health.auth_failures.report(request, user, address, reason));
+    }
+
+    pub(crate) fn report_unnamed_clients(&self) {
+        self.record(self.health.auth_failures.report_unnamed());
+    }
+
+    fn record(&self, event: Option<Event>) {
+        if let Some(event) = event {
+            self.recorded.lock().add_own(&self.node, event);
+        }
+    }
+
+    /// Returns the user of a rejected token, or an empty name. `known` is the user for whom it has worked before, if any.
+    pub fn user_of_dead_token(&self, token: &str, known: &str) -> String {
+        self.health.dead_tokens.user(token, known)
+    }
+
+    /// Returns why clients should use other members, even if this one can still answer them.
+    pub fn unready_reason(&self) -> Option<String> {
+        if !self.frontend.is_open() {
+            return Some("member does not serve clients yet".into());
+        }
+        for finding in self.node.findings() {
+            match finding.kind() {
+                Kind::Settings => return Some(finding.detail),
+                Kind::Lagging => return Some("member lags behind the others".into()),
+                _ => {}
+            }
+        }
+        // The member still serves, but only until its memory is full.
+        let is_stalled = self.node.raft().writing_for() > 2 * self.node.election_timeout();
+        is_stalled.then(|| "the disk of the log has stalled".into())
+    }
+
+    fn findings(&self) -> Vec<Finding> {
+        let mut findings = self.node.findings();
+        if !self.frontend.is_open() && self.node.leader().is_some() {
+            findings.push(Kind::Lagging.found("it does not serve clients yet"));
+        }
+        findings.extend_from_slice(&self.health.symptoms.lock().findings);
+        findings.extend(self.health.auth_failures.finding());
+        let alone = alone::lone_member_warning(&self.node, &self.options.listed_members);
+        findings.extend(alone.map(|detail| Kind::Settings.found(detail)));
+        let key_bytes = self.node.lessor().lock().key_bytes() as u64;
+        findings.extend(leased_keys::finding(key_bytes, self.options.memory_limit));
+        findings
+    }
+
+    /// Returns the problems of this member. They can name clients; see [`redact`](crate::redact).
+    pub fn member_health(&self) -> MemberHealth {
+        let mut health = MemberHealth::default();
+        health.member = self.node.member_id().0;
+        health.findings = self.findings();
+        health.links.clone_from(&self.health.symptoms.lock().links);
+        let frontend = Arc::clone(&self.frontend);
+        let history = self
+            .health
+            .history
+            .get(&self.node, move || frontend.is_stopping());
+        health.history_bytes = history.unwrap_or(-1);
+        health.live_bytes = self.node.live_size().map_or(0, |bytes| bytes as i64);
+        health
+    }
+
+    /// Adds the metric `quorate_problem`.
+    pub fn register(self: &Arc<Self>, registry: &Registry) -> prometheus::Result<()> {
+        let options = Opts::new(
+            "quorate_problem",
+            "Whether this member has a problem of this kind.",
+        );
+        registry.register(Box::new(ProblemCollector {
+            monitor: Arc::downgrade(self),
+            gauges: IntGaugeVec::new(options, &["kind"])?,
+        }))
+    }
+}
+
+/// Shows the list as a metric.
+struct ProblemCollector {
+    monitor: Weak<Monitor>,
+    gauges: IntGaugeVec,
+}
+
+impl Collector for ProblemCollector {
+    fn desc(&self) -> Vec<&Desc> {
+        self.gauges.desc()
+    }
+
+    fn collect(&self) -> Vec<MetricFamily> {
+        let Some(monitor) = self.monitor.upgrade() else {
+            return Vec::new();
+        };
+        let mut found = monitor.health.in_status.lock().clone();
+        found.extend(monitor.findings().iter().map(Finding::kind));
+        for kind in Kind::all() {
+            self.gauges
+                .with_label_values(&[kind.as_str_name().to_lowercase()])
+                .set(found.contains(&kind).into());
+        }
+        self.gauges.collect()
+    }
+}

@@ -1,0 +1,41 @@
+//! Watches one member: its status, its problems, and the recent past of its cluster. Start with `Monitor`.
+//!
+//! The monitor only observes. No request waits for it, and none of its failures stops the member. The gateway creates it,
+//! and translates the console's requests to its methods.
+//!
+//! ```text
+//! node: state, findings, events ─┐                 ┌─▶ status, health ─▶ other members
+//! metrics, memory, disk ─────────┤                 ├─▶ overview ─▶ console, `quoratectl top`
+//! gateway: rejected clients ─────┼──▶  Monitor  ───┼─▶ metric `quorate_problem`
+//! other members, every 10 s ─────┘                 └─▶ `member/events`, `member/authors`
+//! ```
+//!
+//! This crate has the clocks and the I/O. The crate `timeline` keeps the past in bounded memory, and `console` turns the
+//! reports of all members into problems and advice.
+//!
+//! # Events
+//!
+//! Each member has its own queue of typed events (`model::MemberEvent`), which outlasts a restart for a repair. The monitor
+//! empties it every second. The other members get these events with the status.
+//!
+//! Only administrators may see events about rejected clients, but version 0.4 shows every event of a status to all users.
+//! So those events never enter a status. Members ask each other for them with a separate call.
+
+mod files;
+mod gauges;
+mod health;
+mod monitor;
+mod recorded;
+mod recording;
+mod status;
+mod system;
+
+#[doc(hidden)]
+pub use {
+    health::alone::lone_member_warning,
+    health::auth_failures::{User, redact},
+    monitor::{Frontend, Monitor, Options, Peers},
+    recording::Recording,
+    system::{disk, time_ms},
+    timeline::Audience,
+};

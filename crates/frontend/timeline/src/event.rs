@@ -1,0 +1,111 @@
+//! An event with the facts that decisions need, and a list of such events.
+
+use crate::rejections::Party;
+use model::pb::quorate::console::v1::ClusterEvent;
+use model::pb::quorate::console::v1::cluster_event::Kind;
+
+/// An event of a cluster.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Event {
+    pub(crate) shown: ClusterEvent,
+    pub(crate) topic: Topic,
+}
+
+/// What an event is about. The released `ClusterEvent` can get neither a field nor a kind for this.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Topic {
+    /// A leader gives up its role, which explains the next election.
+    Handover,
+    RejectedClient(Party),
+    Other,
+}
+
+/// Who reads a report.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Audience {
+    /// Has the role `root`, or authentication is off.
+    Administrator,
+    User,
+}
+
+impl Topic {
+    pub(crate) fn is_visible_to(self, audience: Audience) -> bool {
+        match self {
+            Topic::Handover | Topic::Other => true,
+            Topic::RejectedClient(_) => audience == Audience::Administrator,
+        }
+    }
+
+    pub(crate) fn party(self) -> Option<Party> {
+        match self {
+            Topic::RejectedClient(party) => Some(party),
+            Topic::Handover | Topic::Other => None,
+        }
+    }
+}
+
+impl Event {
+    /// Returns the event as one of this member.
+    #[must_use]
+    pub fn at(mut self, member: u64) -> Event {
+        self.shown.member = member;
+        self
+    }
+}
+
+/// Creates an event without a special topic.
+pub(crate) fn event(time_ms: i64, kind: Kind, member: u64, is_warning: bool, description: String) -> Event {
+    let shown = ClusterEvent {
+        time_ms,
+        kind: kind as i32,
+        member,
+        description,
+        is_warning,
+    };
+    Event {
+        shown,
+        topic: Topic::Other,
+    }
+}
+
+/// Events in two columns, because the released `Events::all` returns a slice of the first.
+#[derive(Default)]
+pub(crate) struct EventList {
+    shown: Vec<ClusterEvent>,
+    topics: Vec<Topic>,
+}
+
+impl EventList {
+    pub(crate) const fn new() -> EventList {
+        EventList {
+            shown: Vec::new(),
+            topics: Vec::new(),
+        }
+    }
+
+    pub(crate) fn shown(&self) -> &[ClusterEvent] {
+        &self.shown
+    }
+
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (&ClusterEvent, Topic)> {
+        self.shown.iter().zip(self.topics.iter().copied())
+    }
+
+    pub(crate) fn insert(&mut self, at: usize, event: Event) {
+        self.shown.insert(at, event.shown);
+        self.topics.insert(at, event.topic);
+    }
+
+    pub(crate) fn remove(&mut self, at: usize) {
+        self.shown.remove(at);
+        self.topics.remove(at);
+    }
+
+    /// Removes the first of the selected events if there are more than `max`.
+    pub(crate) fn limit(&mut self, max: usize, selects: impl Fn(&ClusterEvent, Topic) -> bool) {
+        let mut selected = (0..self.shown.len()).filter(|at| selects(&self.shown[*at], self.topics[*at]));
+        if let Some(first) = selected.next().filter(|_| selected.count() >= max) {
+            self.remove(first);
+        }
+    }
+}
