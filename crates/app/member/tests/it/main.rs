@@ -1,8 +1,9 @@
 //! Members inside the test's process.
 
+mod events;
+
 use member::{Config, Member, StoreOpener};
 use model::pb::etcdserverpb::{PutRequest, RangeRequest};
-use model::pb::quorate::console::v1::{ClusterEvent, OverviewRequest};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -39,11 +40,21 @@ fn memory() -> StoreOpener {
 }
 
 fn with_client<T>(port: u16, call: impl AsyncFnOnce(client::Client) -> client::Result<T>) -> T {
+    as_user(port, None, call)
+}
+
+/// Each user's password is the same as the name.
+fn as_user<T>(
+    port: u16,
+    user: Option<&str>,
+    call: impl AsyncFnOnce(client::Client) -> client::Result<T>,
+) -> T {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let options = client::Options {
             endpoints: vec![url(port)],
             dial_timeout: LIMIT,
             timeout: Some(LIMIT),
+            credentials: user.map(|user| (user.to_owned(), user.to_owned())),
             ..client::Options::default()
         };
         call(client::Client::connect(options).await.unwrap())
@@ -98,70 +109,6 @@ fn three_members_form_a_cluster() {
     }
     put(1420);
     assert_eq!(count(1424), 1);
-}
-
-/// Returns the events of a member once one of them is the wanted one.
-fn events_with(port: u16, wanted: impl Fn(&ClusterEvent) -> bool) -> Vec<ClusterEvent> {
-    let request = OverviewRequest {
-        with_timeline: true,
-        ..OverviewRequest::default()
-    };
-    with_client(port, async |client| {
-        let poll = async {
-            loop {
-                let events = client.overview(request).await?.events;
-                if events.iter().any(&wanted) {
-                    return Ok(events);
-                }
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        };
-        tokio::time::timeout(LIMIT, poll)
-            .await
-            .expect("the event appears")
-    })
-}
-
-/// Fault: members in one process get no events, or those of each other.
-#[test]
-fn each_member_in_a_process_gets_its_own_events() {
-    let directory = tempfile::tempdir().unwrap();
-    let start = |port, is_forced| {
-        let mut config = config(directory.path(), port, &[port]);
-        config.force_new_cluster = is_forced;
-        let mut member = Member::start_on(config, memory()).unwrap();
-        member.wait_until_ready(LIMIT).unwrap();
-        member
-    };
-    let _other = start(1460, false);
-    start(1462, false).stop().unwrap();
-    let _forced = start(1462, true);
-
-    let id = with_client(1462, async |client| {
-        client
-            .range(RangeRequest {
-                key: "key".into(),
-                ..RangeRequest::default()
-            })
-            .await
-    });
-    let id = id.header.unwrap().member_id;
-    let is_forced = |event: &ClusterEvent| event.description == "Was forced to form a new cluster alone.";
-    let events = events_with(1462, is_forced);
-    assert_eq!(
-        Vec::from_iter(
-            events
-                .iter()
-                .filter(|event| is_forced(event))
-                .map(|event| event.member)
-        ),
-        [id]
-    );
-    let events = events_with(1460, |_| true);
-    assert!(
-        events.iter().all(|event| !is_forced(event) && event.member != id),
-        "{events:?}"
-    );
 }
 
 #[test]
