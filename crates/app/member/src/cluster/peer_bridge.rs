@@ -205,7 +205,10 @@ impl StatusBridge {
 impl StatusExchange for StatusBridge {
     fn fetch(&self, member: MemberId) -> BoxFuture<Result<MemberStatus, String>> {
         let peers = self.peers.clone();
-        Box::pin(async move { peers.status(member).await.map_err(plain_reason) })
+        Box::pin(async move {
+            let status = peers.status(member).await;
+            status.map_err(|error| plain_reason(error, peers.is_etcd(member)))
+        })
     }
 
     fn fetch_health(&self, member: MemberId) -> BoxFuture<Option<MemberHealth>> {
@@ -241,13 +244,12 @@ impl StatusExchange for StatusBridge {
 }
 
 /// Returns why a member has not sent its status, for readers of the console. The errors of the transport name its layers.
-fn plain_reason(error: Error) -> String {
+fn plain_reason(error: Error, runs_etcd: bool) -> String {
     match error {
         Error::Rejected(Rejection::Stopped) => "it is starting or stopping".to_owned(),
         Error::Rejected(rejection) => rejection.to_string(),
         Error::TimedOut { .. } => "no response in time".to_owned(),
-        // The gateway recognizes this text.
-        Error::Unexpected { reason, .. } if reason.starts_with("members that run etcd") => reason,
+        Error::Unexpected { reason, .. } if runs_etcd => reason,
         Error::Unexpected { reason, .. } => {
             tracing::debug!(reason, "failed to get the status of a peer");
             "the request for its state failed".to_owned()
