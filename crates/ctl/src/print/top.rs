@@ -70,12 +70,11 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
         };
         let lacks_leader = now.leader == 0 && (is_critical(0) || is_critical(member.id) || !is_critical(own));
         // One that only this member lacks is reported by the member itself.
-        let alone = format!("Member {} has no leader", member.name);
         let lacks_leader = lacks_leader
             || now
                 .problems
                 .iter()
-                .any(|problem| problem.description.starts_with(&alone));
+                .any(|problem| console::reports_no_leader(problem, &member.name));
         rows.push(row(
             member,
             (!lacks_leader).then_some(now.leader),
@@ -128,8 +127,7 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
 
 /// Returns whether a problem already says that a member is missing, possibly as one of several symptoms.
 fn reports(problem: &Problem, member: &MemberOverview) -> bool {
-    let subject = format!("Member {} ", name(member));
-    problem.member == member.id || problem.advice.lines().any(|line| line.starts_with(&subject))
+    problem.member == member.id || console::quotes_member(problem, &name(member))
 }
 
 /// Returns the state of the continuous backup, if there is one.

@@ -1,6 +1,6 @@
 // Requests to the member that served this page, through its JSON API.
 
-import { Code, Failure } from './failure.js';
+import { Failure, NeedsQuorum } from './failure.js';
 import * as connection from './connection.js';
 import * as session from './session.js';
 
@@ -74,8 +74,7 @@ export async function stream(path, body, signal, receive) {
 
 function login(path, failure, token) {
   if (isLocal && session.hasStatusToken() && path !== 'console/overview') {
-    const reason = 'a login without a quorum shows only the overview and the events';
-    return Promise.reject(new Failure(Code.failedPrecondition, reason));
+    return Promise.reject(new NeedsQuorum());
   }
   return session.login(failure, token);
 }

@@ -1,4 +1,4 @@
-// Errors of the API, and what they mean for the reader.
+// Errors of the API, and what they mean for the reader. Only etcd's messages are matched, because they are part of its API.
 
 /** Names of the gRPC codes that need their own treatment. */
 export const Code = {
@@ -45,6 +45,13 @@ export class Failure extends Error {
   }
 }
 
+/** The page's own refusal of a request for which a login without a quorum is not enough. */
+export class NeedsQuorum extends Failure {
+  constructor() {
+    super(Code.failedPrecondition, 'a login without a quorum shows only the overview and the events');
+  }
+}
+
 /** Returns `null` if the cluster does not have the requested method, and throws any other failure. */
 export function unlessUnsupported(failure) {
   if (failure.code === Code.unimplemented || failure.code === Code.notFound) return null;
@@ -64,7 +71,7 @@ export function explain(failure) {
   if (failure.needsLogin) {
     return { title: 'Log in to see this', text: 'This cluster requires authentication.', detail };
   }
-  if (/login without a quorum/.test(detail)) {
+  if (failure instanceof NeedsQuorum) {
     const text = 'Only this member has verified your password. When the quorum is back, log in again to see this.';
     return { title: 'This needs a quorum', text, detail };
   }
@@ -86,7 +93,8 @@ export function explain(failure) {
     return { title: 'The revision does not exist yet', text: 'Choose a revision up to the latest one.', detail };
   }
   if (failure.code === Code.unimplemented || failure.code === Code.notFound) {
-    const advice = /--enable-console/.test(detail) ? '' : ' It may be older than the page: reload it.';
+    // A reload cannot help if the page comes from `quoratectl console`.
+    const advice = 'login' in document.body.dataset ? '' : ' It may be older than the page: reload it.';
     const text = `This member does not support the request.${advice}`;
     return { title: 'Not available on this member', text, detail };
   }

@@ -15,6 +15,7 @@ const FILE_BYTES_MAX = 16 << 20;
 const DIFFS_MAX = 20;
 const TYPING_PAUSE_MS = 300;
 const USE_COMMAND = 'Use "quoratectl import" instead.';
+/** These refusals have no code of their own. Ours are therefore formats, and tests of the server keep their wording. */
 const TOO_LARGE = /request (is|body) too large|larger than max|object larger than|length limit exceeded|too large for the/;
 const FORMATS = { '': 'Detect', json: 'JSON', yaml: 'YAML', toml: 'TOML', properties: 'Properties', env: '.env' };
 const LAYOUTS = { '': 'Not chosen', flatten: 'One key per leaf', whole: 'The whole file in one key' };

@@ -6,7 +6,7 @@ import { dialog, field } from './ui.js';
 
 export function loginDialog() {
   const { request, error, isBusy, user } = session.state;
-  const isExpired = /invalid auth token|old/.test(request.message) && user;
+  const isExpired = /invalid auth token|revision of auth store is old/.test(request.message) && user;
   const again = session.hasStatusToken()
     ? 'No quorum has confirmed your login. Log in again to continue.'
     : 'Your login has expired, or users and roles have changed. Log in again to pick up where you left off.';

@@ -31,6 +31,8 @@ pub use formats::descriptors::{Descriptors, InvalidDescriptors};
 pub use matching::matcher::{InvalidPattern, Matcher};
 #[doc(hidden)]
 pub use problems::causes::shown_problems;
+#[doc(hidden)]
+pub use problems::legacy::{quotes_member, reports_no_leader};
 pub use problems::{kinds_in_status, problems, problems_with_health};
 pub use queries::diff::{Diff, DiffSlice};
 pub use queries::history::{ChangeForm, History, HistorySlice};

@@ -5,6 +5,7 @@ use model::Rejection;
 use model::pb::etcdserverpb::AlarmType;
 use model::pb::quorate::console::v1::Finding;
 use model::pb::quorate::console::v1::finding::Kind;
+use startup::repair::Damage;
 
 impl Handle {
     /// Returns [`crate::LogArchive::restorable`] of the continuous backup.
@@ -55,13 +56,7 @@ impl Handle {
         );
         let failures = node.failing_work.messages(node.clock.now());
         found.extend(failures.into_iter().map(|detail| Kind::FailingWork.found(detail)));
-        if let Some(damage) = self.damage() {
-            found.push(Kind::CorruptFiles.found(format!(
-                "the {} is corrupt: {}",
-                damage.part.name(),
-                damage.reason
-            )));
-        }
+        found.extend(self.damage().as_ref().map(corrupt_files));
         found
     }
 
@@ -73,4 +68,17 @@ impl Handle {
             .filter(|finding| !matches!(finding.kind(), Kind::Lagging | Kind::StalledLog));
         lasting.map(|finding| finding.detail).collect()
     }
+}
+
+/// Its wording is a format: a console that gets only the text of a member's faults looks for ` is corrupt: `.
+fn corrupt_files(Damage { part, reason }: &Damage) -> Finding {
+    Kind::CorruptFiles.found(format!("the {} is corrupt: {reason}", part.name()))
+}
+
+#[cfg(test)]
+#[test]
+fn corrupt_files_have_the_format_that_released_consoles_read() {
+    let (part, reason) = (startup::repair::Part::Store, "bad block".to_owned());
+    let detail = corrupt_files(&Damage { part, reason }).detail;
+    assert!(detail.contains(" is corrupt: "), "{detail}");
 }

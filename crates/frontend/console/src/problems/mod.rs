@@ -1,6 +1,7 @@
 //! Finds problems in the state of a cluster, and says what to do about them.
 
 pub(crate) mod causes;
+pub(crate) mod legacy;
 mod remedies;
 mod reported;
 mod space;
@@ -129,9 +130,13 @@ impl Found {
 }
 
 fn name(member: &MemberOverview) -> String {
+    format!("Member {}", name_or_id(member))
+}
+
+fn name_or_id(member: &MemberOverview) -> String {
     match member.name.is_empty() {
-        true => format!("Member {:x}", member.id),
-        false => format!("Member {}", member.name),
+        true => format!("{:x}", member.id),
+        false => member.name.clone(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Turns the findings of each member into problems of the cluster.
 
-use super::{Cause, Found, name, voters};
+use super::{Cause, Found, legacy, name, name_or_id, voters};
 use crate::pb::finding::Kind;
 use crate::pb::problem::Severity::Critical;
 use crate::pb::{MemberHealth, MemberOverview, OverviewResponse};
@@ -27,7 +27,7 @@ pub(super) fn add(member: &MemberOverview, health: &MemberHealth, has_leader: bo
                 found.add_kind(
                     Kind::NoLeader,
                     member.id,
-                    format!("{name} has no leader, although other members have one."),
+                    legacy::no_leader(&name_or_id(member)) + ", although other members have one.",
                 );
             }
             Kind::NoLeader | Kind::StoreFull | Kind::DataDiffers | Kind::BackupBehind | Kind::BrokenLink => {}

@@ -19,6 +19,8 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Sleep;
 use tonic::Status;
 
+const TOO_LARGE: &str = "request body too large";
+
 /// Limits and charges the request object that is arriving.
 pub(super) struct RequestLimiter {
     rpc_thread: Arc<RpcThread>,
@@ -46,7 +48,7 @@ impl RequestLimiter {
     /// Must be called whenever more of the object has arrived, with its length so far; zero between objects.
     pub async fn received(&mut self, len: usize) -> Result<(), Status> {
         if len > json_bytes_max(&self.rpc_thread) {
-            return Err(Status::resource_exhausted("request body too large"));
+            return Err(Status::resource_exhausted(TOO_LARGE));
         }
         match &self.charge {
             _ if len < SMALL_BYTES => self.charge = None,
@@ -126,4 +128,16 @@ pub(super) fn json_bytes_max(rpc_thread: &RpcThread) -> usize {
 /// Returns the error for a request whose rest does not arrive.
 pub(super) fn timed_out() -> Status {
     Status::deadline_exceeded("request body not received in time")
+}
+
+/// The console splits a file to import after these refusals, and released pages recognize them by their words.
+#[cfg(test)]
+#[test]
+fn refusals_of_large_requests_have_the_format_that_the_console_reads() {
+    assert_eq!(TOO_LARGE, "request body too large");
+    assert!(
+        super::split::Error::TooLarge(1)
+            .to_string()
+            .contains("object larger than")
+    );
 }

@@ -67,6 +67,9 @@ fn write_result(dir: &Path, text: &str) -> Vec<u8> {
     result
 }
 
+/// The console splits a file after this refusal, and released pages recognize it by these words.
+const TOO_LARGE_FORMAT: &str = "too large for the console";
+
 #[test]
 fn every_end_of_the_parser_is_explained() {
     for (commands, expected) in [
@@ -77,7 +80,9 @@ fn every_end_of_the_parser_is_explained() {
         ("exit 101", "exit status: 101"),
         ("exit 0", "incomplete"),
         ("head -c 20 result", "incomplete"),
-        ("exec cat /dev/zero", "too large"),
+        ("ulimit -c 0; kill -ABRT $$", TOO_LARGE_FORMAT),
+        ("ulimit -c 0; kill -XCPU $$", TOO_LARGE_FORMAT),
+        ("exec cat /dev/zero", TOO_LARGE_FORMAT),
         ("touch stop; exec sleep 600", "too long"),
         ("exec sleep 600 >&-", "SIGKILL"),
     ] {

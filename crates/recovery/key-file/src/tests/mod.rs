@@ -138,6 +138,7 @@ fn values_stay_as_typed_in_every_kind_of_file() {
     }
 }
 
+/// The console shows a control for each flag that a refusal or a note names, so these names are a format.
 #[test]
 fn ambiguous_files_are_rejected_with_the_cause() {
     for (file, cause) in [
