@@ -26,7 +26,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-const NO_RESTORE: &str = "cannot found the cluster from its backup";
+const NO_RESTORE: &str = "cannot bootstrap the cluster from its backup";
 
 /// Connections from other members.
 pub type Incoming = BoxStream<'static, io::Result<IncomingConnection>>;

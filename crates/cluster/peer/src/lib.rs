@@ -15,9 +15,9 @@
 //! `proto/peer.proto`. Besides the `Peer` service, they include:
 //!
 //! - `LeaseHandover` passes the remaining lease TTLs to the next leader.
-//! - `Diagnosis` reports a member's problems and peer connections to another member's console. This report and
-//!   `MemberStatus` only name rejected clients if the `/version` of the member that asks shows Quorate 0.5 or later.
-//! - `Observer` reports the lease owners, watchers and load that a member has seen.
+//! - `Diagnosis` reports a member's problems and peer connections to another member's console. This report only
+//!   names rejected clients if the `/version` of the member that asks shows Quorate 0.5 or later.
+//! - `Observer` reports the lease owners, watchers, load and rejected clients that a member has seen.
 //! - `Logins` lists the simple tokens that are in use, as explained in `auth/src/simple/sharing.rs`.
 //!
 //! The `encoding` module of `raft-engine` describes the Raft messages themselves.

@@ -131,7 +131,8 @@ impl Reader {
 
     /// Records that the destination is meant for a new cluster, and is not the result of a wrong path.
     pub fn mark_as_new(&self) -> Result<()> {
-        let text = Bytes::from_static(b"Members may found an empty cluster while there is no backup here.\n");
+        let text =
+            Bytes::from_static(b"Members may bootstrap an empty cluster while there is no backup here.\n");
         self.runtime
             .block_on(self.destination.put_file(NEW_CLUSTER, text))
     }

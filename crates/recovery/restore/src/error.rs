@@ -37,7 +37,7 @@ pub enum Error {
     },
     /// Two timelines with different histories were both in use.
     #[error(
-        "timelines {older} and {newer} have different histories, and both were in use: the first reaches {older_end}, \
+        "timelines {older} and {newer} have diverged, and both were in use: the first reaches {older_end}, \
          the second {newer_end}. This happens when a cluster returns to older data, or a copy of it uses the same \
          destination. Select one with --timeline, or for all restores with `quorateutl backup choose`"
     )]
@@ -53,7 +53,7 @@ pub enum Error {
     },
     /// The segment with this path does not belong to the history of the objects before it or beside it.
     #[error(
-        "{0}: the timeline has objects of two histories here, as after a start of a copied data directory"
+        "{0}: the timeline has objects of two diverged clusters here, as after a start of a copied data directory"
     )]
     Mixed(String),
     /// Only an earlier state can be restored.

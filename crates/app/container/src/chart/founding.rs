@@ -56,7 +56,7 @@ pub(super) async fn found(pod: &Pod) -> Result<Option<String>, String> {
     if is_on("AUTH") || !restores {
         run_privately(pod, &flags).await?;
     }
-    info!("founding a new cluster");
+    info!(formerly = "founding a new cluster", "bootstrapping a new cluster");
     pod.volume.install()?;
     // After a rollback, an earlier version passes these flags on as they are.
     pod.volume.assign(&[&[EXISTING.into()], &flags[..]].concat())?;
@@ -110,7 +110,7 @@ async fn restore(pod: &Pod, flags: &[String]) -> Result<(), String> {
 async fn run_privately(pod: &Pod, flags: &[String]) -> Result<(), String> {
     let password = is_on("AUTH").then_some(pod.access.password.as_ref()).transpose();
     let password =
-        password.map_err(|cause| format!("not founding the cluster: in the Secret of root, {cause}"))?;
+        password.map_err(|cause| format!("not bootstrapping the cluster: in the Secret of root, {cause}"))?;
     let private = [
         "--initial-cluster-state=new".to_owned(),
         format!("--listen-client-urls={LOOPBACK_URL}"),
@@ -131,7 +131,7 @@ async fn run_privately(pod: &Pod, flags: &[String]) -> Result<(), String> {
     tokio::select! {
         result = prepare => result.map_err(|error| format!("cannot enable authentication: {error}"))?,
         status = pod.child.wait() => {
-            return Err(format!("cannot found the cluster: the server has exited ({})", status?));
+            return Err(format!("cannot bootstrap the cluster: the server has exited ({})", status?));
         }
     }
     pod.child.stop().await

@@ -203,12 +203,12 @@ impl Pod {
                     })
                 }
                 (Step::WaitForOperator(pod), _) => Some(format!(
-                    "no pod has data, but the volume of {} has had a member, so this pod does not found an empty cluster. \
+                    "no pod has data, but the volume of {} has had a member, so this pod does not bootstrap an empty cluster. \
                      Restore a backup, or delete the release's claims and pods to start empty. {SEE_README}",
                     self.release.name(pod)
                 )),
                 (_, cluster) => Some(format!(
-                    "{}; waiting for {} to found the cluster, or for its quorum to return. {SEE_README}",
+                    "{}; waiting for {} to bootstrap the cluster, or for its quorum to return. {SEE_README}",
                     cluster.err().unwrap_or_default(),
                     self.release.name(FOUNDER)
                 )),

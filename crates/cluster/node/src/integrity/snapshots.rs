@@ -257,7 +257,7 @@ impl Handle {
         match self.node.has_diverged_from(dir) {
             Ok(false) => Ok(()),
             Ok(true) => Err(Error::Fault(
-                "the snapshot has another history than this member".to_owned(),
+                "the snapshot has diverged from this member".to_owned(),
             )),
             Err(error) => Err(Error::Fault(format!("the snapshot cannot be verified: {error}"))),
         }

@@ -24,11 +24,11 @@ impl Divergence {
             problem: Mutex::default(),
             members: gauge(
                 "quorate_diverged_peers",
-                "Members with another history that share an address with this cluster.",
+                "Diverged members that share an address with this cluster.",
             )?,
             split_brain: gauge(
                 "quorate_split_brain",
-                "Whether this member and one with another history both take writes.",
+                "Whether this member and a diverged one both take writes.",
             )?,
             count_clients: OnceLock::new(),
         })

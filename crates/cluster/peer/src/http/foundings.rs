@@ -27,7 +27,7 @@ pub(crate) const STAGE: &str = "quorate-founding";
 pub(crate) const PROCESS: &str = "quorate-process";
 
 /// Error for a request whose sender has another history, or has not sent its profile yet.
-pub(crate) const NOT_ADMITTED: &str = "the member has not confirmed that the sender has the same history";
+pub(crate) const NOT_ADMITTED: &str = "the member has not accepted the sender yet; this is normal while one of them starts, and lasts if they have diverged";
 
 /// Largest accepted status: one with the greatest number of directories.
 const STATUS_BYTES_MAX: usize = 512 << 10;
@@ -153,7 +153,7 @@ impl Shared {
         Err(match (own, theirs.and_then(Stage::id)) {
             (Stage::New, _) => "the member waits for the bootstrap of its cluster",
             (Stage::Identified(_), Some(_)) => {
-                "the member has diverged: it belongs to another founding of this cluster"
+                "the member has diverged: it belongs to another bootstrap of this cluster"
             }
             _ => "only one of the two members knows the ID of their bootstrap",
         })
@@ -178,7 +178,7 @@ pub(crate) async fn respond(request: Request<Incoming>, shared: &Shared) -> Resp
         let body = read_body(request, STATUS_BYTES_MAX).await;
         theirs = body.and_then(|body| Profile::from_json(&body));
         if theirs.is_none() {
-            return text(StatusCode::BAD_REQUEST, "invalid founding status\n");
+            return text(StatusCode::BAD_REQUEST, "invalid bootstrap status\n");
         }
     }
     let own = match founding.supervisor() {

@@ -68,7 +68,7 @@ impl Saved {
             lineage::compare(own, &saved),
             Relation::Equal | Relation::Continues
         ) {
-            return Err("the file may belong to another history");
+            return Err("the file may belong to data that has diverged from this member's");
         }
         Ok(Saved {
             authors: message

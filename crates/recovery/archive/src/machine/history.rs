@@ -140,7 +140,7 @@ impl History {
             return Ok(());
         };
         match self.standing(facts, position.timeline) {
-            Standing::Diverged => return Err(Exit::Unproven("another history was written to it")),
+            Standing::Diverged => return Err(Exit::Unproven("a diverged member has written to it")),
             Standing::Proven(end) if end.0 > position.proven.0 => {
                 position.proven = end;
                 self.position = Some(position);
@@ -155,7 +155,7 @@ impl History {
         self.doubted = is_doubted.then_some(since);
         if is_doubted && facts.now >= since + DOUBT_MAX {
             return Err(Exit::Unproven(
-                "this member cannot prove that it has the same history",
+                "this member cannot prove that it has not diverged from it",
             ));
         }
         Ok(())

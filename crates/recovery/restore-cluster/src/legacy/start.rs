@@ -109,7 +109,11 @@ pub async fn run(
     };
     if let (Decision::Found, Some(own @ Proposal::Restored(_))) = (decision, own) {
         let cluster = ClusterId(own.digest());
-        info!(%cluster, "all initial members have restored the same state; founding the cluster from the backup");
+        info!(
+            %cluster,
+            formerly = "founding the cluster from the backup",
+            "all initial members have restored the same state; bootstrapping the cluster from the backup"
+        );
         staging.install()?;
         return Ok(Outcome::Continue);
     }

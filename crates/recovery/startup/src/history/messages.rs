@@ -46,7 +46,7 @@ impl Conflict {
                 )
             }
             Conflict::LostDisk(urls) | Conflict::Outvoted(urls) => format!(
-                "this member has diverged: the data directory {dir} belongs to another founding of this cluster than the \
+                "this member has diverged: the data directory {dir} belongs to another bootstrap of this cluster than the \
                  members at {}, or has other writes. They were started empty, restored, rolled back or forced to a new \
                  cluster, or this directory was. Its data is unchanged. If it is the right data, stop those members and \
                  start them on their previous directories, or start this one with --force-new-cluster. Otherwise \
@@ -64,7 +64,7 @@ impl Conflict {
                 urls.join(", ")
             ),
             Conflict::Dropped(urls) => format!(
-                "this member has diverged: an operator has kept another history, at {}, instead of the data directory \
+                "this member has diverged: an operator has kept the other side, at {}, instead of the data directory \
                  {dir}. {choice}",
                 urls.join(", ")
             ),

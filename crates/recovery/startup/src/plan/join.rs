@@ -222,7 +222,7 @@ fn choose<'a, 'b>(
     match (meant.next(), meant.next()) {
         (Some(cluster), None) => Ok(cluster),
         (Some(one), Some(other)) => Err(Step::Wait(format!(
-            "the members at {} and {} have different histories, and both could be meant; stop one of them",
+            "the members at {} and {} have diverged, and both could be meant; stop one of them",
             one.newest().url,
             other.newest().url
         ))),

@@ -219,7 +219,7 @@ impl Repair {
         let rows = store.snapshot().map_err(|error| unusable(&error))?;
         let fetched = apply::load_lineage(&*rows).map_err(|error| unusable(&error))?;
         match lineage::compare(&fetched, &own.lineage) {
-            lineage::Relation::Diverged => Err(unusable(&"the received store has another history")),
+            lineage::Relation::Diverged => Err(unusable(&"the received store has diverged from this member")),
             _ => Ok(()),
         }
     }

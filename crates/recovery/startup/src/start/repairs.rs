@@ -172,7 +172,8 @@ async fn try_complete(
     environment.report(Activity::Repairing);
     sleep(delay).await;
     let founding = founding::file::load(&settings.data_dir);
-    let founding = founding.map_err(|error| Error::Failed(format!("cannot read the founding: {error}")))?;
+    let founding = founding
+        .map_err(|error| Error::Failed(format!("cannot read the record of the bootstrap: {error}")))?;
     let mut sources = known_sources(settings, founding.as_ref());
     let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     let mut short_log = match (part, repair.record().number) {

@@ -54,14 +54,16 @@ fn report(problem: &Problem, before: &Problem, node: &dyn Node) {
     for url in problem.urls.difference(&before.urls) {
         error!(
             url,
-            "diverged: peer has another history of this cluster, or has lost its data; exchanging nothing with it"
+            formerly = "peer has another history of this cluster",
+            "diverged: peer has other data than this cluster, or has lost its data; exchanging nothing with it"
         );
     }
     let urls = Vec::from_iter(problem.urls.iter().cloned()).join(", ");
     if problem.is_split_brain && !before.is_split_brain {
         error!(
             urls,
-            "split brain: this cluster and a diverged one with another history both take writes; compare them with `quorateutl history show`"
+            formerly = "a diverged one with another history",
+            "split brain: this cluster and a diverged one both take writes; compare them with `quorateutl split-brain show`"
         );
     }
     if urls.is_empty() {

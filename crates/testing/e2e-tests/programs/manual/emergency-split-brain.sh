@@ -16,7 +16,7 @@ STATUS=1 poll 'quoratectl endpoint health'
 poll 'quorateutl split-brain show' node2
 run 'quorateutl split-brain keep' node2
 await has_stopped node1
-has_logged node1 'an operator has kept another history'
+has_logged node1 'an operator has kept the other side'
 cp node1/settings "$(settings node1)"
 replace node1
 poll 'quoratectl endpoint health'

@@ -58,7 +58,7 @@ async fn a_directory_of_the_previous_founding_is_refused_unchanged() {
     assert!(!cluster.members[0].wait(PATIENCE).await.success());
     let log = cluster.members[0].log();
     assert!(
-        log.contains("belongs to another founding of this cluster"),
+        log.contains("belongs to another bootstrap of this cluster"),
         "{log}"
     );
     // A slow peer leaves the decision to the running member, which has opened its files.
@@ -94,7 +94,7 @@ async fn members_yield_to_a_forced_one_until_their_record_is_deleted() {
     for member in &mut cluster.members[1..] {
         member.start();
         member
-            .wait_for_log("this member has yielded to another history")
+            .wait_for_log("this member has shut down in favour of")
             .await;
         fs::remove_file(member.data_dir().join("member/superseded")).unwrap();
     }
@@ -118,9 +118,7 @@ async fn a_cluster_without_an_id_gets_one() {
     assert!(has(&cluster, 0, "key").await);
     cluster.members[2].start();
     for member in &cluster.members {
-        member
-            .wait_for_log("the bootstrap of the cluster has an ID")
-            .await;
+        member.wait_for_log("the cluster is bootstrapped").await;
     }
     // A restarted member connects only if the IDs are equal.
     cluster.members[0].kill();

@@ -113,7 +113,7 @@ async fn both_sides_report_a_split_brain_until_one_is_kept() {
     assert!(
         cluster.members[0]
             .log()
-            .contains("an operator has kept another history")
+            .contains("an operator has kept the other side")
     );
     crate::repair::wait_for_metric(&cluster.members[2], "quorate_diverged_peers 0").await;
 
@@ -207,6 +207,8 @@ async fn a_member_that_was_restored_from_another_snapshot_stops() {
     }
     cluster.start_all();
     assert!(!cluster.members[2].wait(TIMEOUT).await.success());
+    assert!(cluster.members[2].log().contains("belongs to another bootstrap"));
+    // Scripts for version 0.5 search for this.
     assert!(cluster.members[2].log().contains("belongs to another founding"));
     assert!(has(&cluster, 0, "one").await);
 }

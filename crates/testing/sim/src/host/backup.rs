@@ -110,5 +110,5 @@ impl Backup {
 }
 
 fn refusal(error: String) -> String {
-    format!("cannot found the cluster from its backup: {error}")
+    format!("cannot bootstrap the cluster from its backup: {error}")
 }

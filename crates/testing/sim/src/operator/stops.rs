@@ -14,7 +14,10 @@ const FAILURES: [(&str, &str); 8] = [
     ("the log has lost all entries", "stops: corrupt"),
     ("but the log ends at", "stops: corrupt"),
     ("WAL is corrupt", "stops: corrupt"),
-    ("cannot found the cluster from its backup", "stops: no restore"),
+    (
+        "cannot bootstrap the cluster from its backup",
+        "stops: no restore",
+    ),
 ];
 
 /// Returns the name under which an end is counted, or `None` if no step of an operator may cause it.

@@ -125,7 +125,7 @@ fn decode(contents: &[u8], own: &Lineage) -> Result<Ages, &'static str> {
     match lineage::compare(own, &saved) {
         Relation::Equal | Relation::Continues => Ok(ages),
         _ if ages.0.is_empty() => Ok(ages),
-        _ => Err("the file may belong to another history"),
+        _ => Err("the file may belong to data that has diverged from this member's"),
     }
 }
 
