@@ -53,7 +53,7 @@ fn earlier(settings: &Settings) -> Option<Settings> {
         other.insert(flag::find(name)?, value.clone());
         other
             .warnings
-            .retain(|text| !text.starts_with(&format!("{name}: ")));
+            .retain(|text| !settings.readings.warnings.contains(&(*name, text.clone())));
         other.warnings.push(format!(
             "{name}: using {value:?}, as version 0.1.2 did; write it so, because etcd reads {:?}",
             settings.get(name)

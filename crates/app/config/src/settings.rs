@@ -45,6 +45,8 @@ pub(crate) struct Readings {
     pub respelled: BTreeMap<&'static str, String>,
     /// Values as release 5c7bd85 read them.
     pub earlier: BTreeMap<&'static str, String>,
+    /// The warnings that do not apply to these values, with their flags.
+    pub warnings: Vec<(&'static str, String)>,
 }
 
 pub use crate::cli::usage_error::UsageError;
@@ -186,9 +188,11 @@ impl Settings {
         self.readings.earlier.remove(name);
         if let Some(decimal) = decimal.filter(|decimal| is_number && *decimal != value) {
             self.readings.earlier.insert(name, decimal);
-            self.warnings.push(format!(
+            let warning = format!(
                 "{name}: as in etcd, the leading zero makes {given} an octal number, which is {value}"
-            ));
+            );
+            self.readings.warnings.push((name, warning.clone()));
+            self.warnings.push(warning);
         }
         if name == "metrics" && !given.is_empty() && given != value {
             self.warnings.push(format!(

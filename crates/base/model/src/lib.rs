@@ -12,6 +12,8 @@ mod member_event;
 mod rejection;
 mod response;
 mod revision;
+#[doc(hidden)]
+pub mod sentences;
 mod stored;
 mod v2_request;
 

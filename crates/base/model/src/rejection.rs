@@ -130,9 +130,44 @@ rejections! {
     NoInflightDowngrade, FailedPrecondition, "etcdserver: no inflight downgrade job";
 }
 
+impl Rejection {
+    /// The beginning of most messages. It tells the errors of a server from those of gRPC.
+    #[doc(hidden)]
+    pub const PREFIX: &str = "etcdserver: ";
+
+    /// Returns the rejection with exactly this message.
+    #[doc(hidden)]
+    pub fn with_message(message: &str) -> Option<Rejection> {
+        Rejection::ALL
+            .iter()
+            .copied()
+            .find(|known| known.message() == message)
+    }
+
+    /// Returns the message without [`Rejection::PREFIX`], as etcd has it between members and in its tools.
+    #[doc(hidden)]
+    pub fn bare_message(self) -> &'static str {
+        self.message().trim_start_matches(Rejection::PREFIX)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The codes and messages are a format: clients and members of other versions recognize rejections by them.
+    #[test]
+    fn released_messages_are_unchanged() {
+        let now = Vec::from_iter(
+            Rejection::ALL
+                .iter()
+                .map(|it| format!("{it:?} {:?} {it}", it.code())),
+        );
+        let changed = include_str!("released_rejections.txt")
+            .lines()
+            .filter(|line| !now.iter().any(|it| it == line));
+        assert_eq!(Vec::from_iter(changed), [""; 0]);
+    }
 
     #[test]
     fn messages_are_unique() {

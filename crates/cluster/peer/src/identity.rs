@@ -107,6 +107,16 @@ impl Sender {
 mod tests {
     use super::*;
 
+    /// Members of all versions compare these messages.
+    #[test]
+    fn the_format_of_refusals_is_the_released_one() {
+        assert_eq!(CLUSTER_MISMATCH, "request cluster ID mismatch");
+        assert_eq!(
+            REMOVED,
+            "the member has been permanently removed from the cluster"
+        );
+    }
+
     fn identity(cluster: u64, member: u64) -> Identity {
         Identity {
             cluster: ClusterId(cluster),

@@ -1,4 +1,7 @@
 //! HTTP requests to members that run etcd.
+//!
+//! Every failure to get a response has the same remedy, so its error is only a text for the log. Decisions need an
+//! [`Answer`], whose reasons `codec::reasons` reads.
 
 use crate::codec::headers;
 use bytes::Bytes;

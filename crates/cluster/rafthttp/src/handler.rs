@@ -2,6 +2,7 @@
 
 use crate::codec::headers::{self, Sender, TO_MISMATCH};
 use crate::codec::message::Message;
+use crate::codec::reasons;
 use crate::codec::stream::{FRAME_BYTES_MAX, StreamKind};
 use crate::remote_member::{Program, SUPPORTED_ETCD, is_supported};
 use crate::requests::{HashHeader, HashRequest, HashResponse, LeaseInternalRequest, LeaseInternalResponse};
@@ -30,10 +31,6 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
 const PROTOBUF: &str = "application/protobuf";
-
-/// etcd stops for good if it reads this text with status 403, or gets status 410 for a stream. Only removed members may
-/// get them.
-const REMOVED: &str = "cannot process message from removed member";
 
 /// Serves members that run etcd.
 pub(crate) struct Handler {
@@ -166,7 +163,7 @@ fn accept(
     let sender = identify(shared, request)?;
     if requests.is_removed(sender.member) {
         tracing::warn!(peer = %sender.member, "rejected request from removed member");
-        return Err(Refusal::new(removed, REMOVED));
+        return Err(Refusal::new(removed, reasons::REMOVED));
     }
     if let Some(connection) = request.extensions().get::<ConnectionHandle>() {
         connection.set_authenticated();
@@ -267,7 +264,7 @@ async fn hash_kv(requests: &Arc<dyn Requests>, body: &Bytes) -> Outcome {
     };
     let hash = requests.hash_kv(request).await.map_err(|rejection| {
         // etcd compares the text without the prefix for clients.
-        let reason = rejection.message().trim_start_matches("etcdserver: ");
+        let reason = rejection.bare_message();
         Refusal::new(StatusCode::BAD_REQUEST, reason)
     })?;
     let answer = HashResponse {
@@ -292,17 +289,7 @@ async fn promote(requests: &Arc<dyn Requests>, id: &str) -> Outcome {
     match requests.promote(pb::MemberPromoteRequest { id }).await {
         Ok(promoted) => Ok(response(StatusCode::OK, JSON, members_to_json(promoted.members))),
         Err(rejection) => {
-            // etcd looks for these texts.
-            let (status, reason) = match rejection {
-                Rejection::MemberNotFound => (StatusCode::NOT_FOUND, "membership: ID not found"),
-                Rejection::MemberNotLearner => (
-                    StatusCode::PRECONDITION_FAILED,
-                    "membership: can only promote a learner member",
-                ),
-                Rejection::LearnerNotReady => (StatusCode::PRECONDITION_FAILED, rejection.message()),
-                Rejection::Timeout => (StatusCode::REQUEST_TIMEOUT, rejection.message()),
-                _ => (StatusCode::INTERNAL_SERVER_ERROR, rejection.message()),
-            };
+            let (status, reason) = reasons::refuse_promotion(rejection);
             Err(Refusal::new(status, reason))
         }
     }

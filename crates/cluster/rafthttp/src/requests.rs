@@ -1,6 +1,7 @@
 //! Requests of clients that this member forwards to a leader running etcd, and hashes for comparisons.
 
 use crate::client::{Answer, Client, Connection};
+use crate::codec::reasons;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use model::pb::etcdserverpb as pb;
@@ -130,15 +131,9 @@ impl Client {
         if answer.status == StatusCode::OK {
             return members_from_json(&answer.body).map_err(|error| self.unexpected(error));
         }
-        Err(match (answer.status, &answer.reason()) {
-            (StatusCode::NOT_FOUND, _) => Rejection::MemberNotFound.into(),
-            (_, text) if text.contains("in sync with leader") => Rejection::LearnerNotReady.into(),
-            (_, text) if text.contains("only promote a learner") => Rejection::MemberNotLearner.into(),
-            (_, text) => match Rejection::ALL.iter().find(|known| text.contains(known.message())) {
-                Some(rejection) => (*rejection).into(),
-                None => self.unexpected(text),
-            },
-        })
+        let text = answer.reason();
+        let rejection = reasons::rejection_of_promotion(answer.status, &text);
+        Err(rejection.map_or_else(|| self.unexpected(&text), Error::from))
     }
 
     /// Returns the hash of the member's keys at a revision.
@@ -150,11 +145,7 @@ impl Client {
             .await?;
         if answer.status != StatusCode::OK {
             let text = answer.reason();
-            let is_named =
-                |known: &Rejection| text.contains(known.message().trim_start_matches("etcdserver: "));
-            let rejection = [Rejection::Compacted, Rejection::FutureRevision]
-                .into_iter()
-                .find(is_named);
+            let rejection = reasons::rejection_of_hash(&text);
             return Err(rejection.map_or_else(|| self.unexpected(&text), Error::from));
         }
         let response: HashResponse =

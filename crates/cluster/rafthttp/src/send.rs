@@ -2,6 +2,7 @@
 
 use crate::client::Connection;
 use crate::codec::message::Message;
+use crate::codec::reasons;
 use crate::codec::stream::{Encoder, StreamKind};
 use crate::codec::translate::to_etcd;
 use crate::receive::SILENCE_TIMEOUT;
@@ -169,8 +170,7 @@ async fn post(
             StatusCode::NO_CONTENT => {}
             status => {
                 let reason = answer.reason();
-                // The status also stands for a message to another member, e.g. after an address was reassigned.
-                if status == StatusCode::FORBIDDEN && reason.contains("removed member") {
+                if reasons::is_removal(status, &reason) {
                     shared.on_removed();
                 }
                 return Err(reason);

@@ -18,11 +18,7 @@ pub fn status(error: node::Error) -> Status {
 
 /// Formats a status like Go, as used in the cancel reasons of watches.
 pub(crate) fn go_text(status: &Status) -> String {
-    format!(
-        "rpc error: code = {} desc = {}",
-        code_name(status.code()),
-        bounded(status.message())
-    )
+    model::sentences::status(code_name(status.code()), &bounded(status.message()))
 }
 
 #[cfg(test)]

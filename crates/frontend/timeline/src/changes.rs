@@ -82,10 +82,7 @@ impl Changes {
                     }
                 }
                 if now.compact_revision > before.compact_revision {
-                    let text = format!(
-                        "The history before revision {} was compacted.",
-                        now.compact_revision
-                    );
+                    let text = model::sentences::compaction(now.compact_revision);
                     add(Compaction, 0, false, text);
                 }
             }

@@ -89,8 +89,11 @@ impl RunError {
 /// Returns the space that a member's quota leaves. etcd 3.5 does not report its quota.
 pub fn free_bytes(status: &StatusResponse) -> Option<u64> {
     // Listing the alarms would add an entry to etcd's log.
-    let alarm = format!("alarm:{}", AlarmType::Nospace.as_str_name());
-    if status.errors.iter().any(|error| error.contains(&alarm)) {
+    let mut alarms = status
+        .errors
+        .iter()
+        .filter_map(|error| model::sentences::reported_alarm(error));
+    if alarms.any(|alarm| alarm == AlarmType::Nospace) {
         return Some(0);
     }
     (status.db_size_quota > 0).then(|| status.db_size_quota.saturating_sub(status.db_size).max(0) as u64)

@@ -405,7 +405,8 @@ pub(super) async fn await_confirmation() {
 /// Returns whether the cluster has confirmed the member; `/livez` answers before that. A learner rejects the read of the
 /// check, but gives that reason only after it was confirmed.
 fn is_confirmation(answer: &Answer) -> bool {
-    matches!(answer, Answer::Response { status, body } if *status == 200 || body.contains("not supported for learner"))
+    let of_learner = model::Rejection::NotSupportedForLearner.bare_message();
+    matches!(answer, Answer::Response { status, body } if *status == 200 || body.contains(of_learner))
 }
 
 /// Returns the status that a shell would report.

@@ -1,10 +1,10 @@
 //! The problems that a node knows without a measurement. Its status, the health checks and the console all use this list.
 
 use super::Handle;
-use model::Rejection;
 use model::pb::etcdserverpb::AlarmType;
 use model::pb::quorate::console::v1::Finding;
 use model::pb::quorate::console::v1::finding::Kind;
+use model::{Rejection, sentences};
 use startup::repair::Damage;
 
 impl Handle {
@@ -20,14 +20,12 @@ impl Handle {
             found.push(Kind::NoLeader.found(Rejection::NoLeader.message()));
         }
         for alarm in self.alarms().list(AlarmType::None as i32) {
-            let name = AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |kind| kind.as_str_name());
             let kind = match alarm.alarm() {
                 AlarmType::Nospace => Kind::StoreFull,
                 AlarmType::Corrupt => Kind::DataDiffers,
                 AlarmType::None => Kind::Unknown,
             };
-            // Protobuf text format, as etcd prints it.
-            found.push(kind.found(format!("memberID:{} alarm:{name}", alarm.member_id)));
+            found.push(kind.found(sentences::alarm(&alarm)));
         }
         let backup = node
             .options

@@ -244,7 +244,7 @@ pub(crate) async fn exchange(
     let request = request.map_err(|error| unexpected(url, error.to_string()))?;
     let response = match http1::exchange(io, request, BODY_BYTES_MAX).await {
         Ok(response) if response.status() == StatusCode::OK => response,
-        Ok(response) => return Err(unexpected(url, format!("status {}", response.status()))),
+        Ok(response) => return Err(unexpected(url, status_reason(response.status()))),
         Err(http1::Error::Connection(error)) => return Err(unreachable(error.to_string())),
         Err(error) => return Err(unexpected(url, error.to_string())),
     };
@@ -255,7 +255,11 @@ pub(crate) async fn exchange(
 
 /// Returns whether a request has failed because the member does not serve its path.
 pub(crate) fn is_not_found(error: &Error) -> bool {
-    matches!(error, Error::Unexpected { reason, .. } if *reason == format!("status {}", StatusCode::NOT_FOUND))
+    matches!(error, Error::Unexpected { reason, .. } if *reason == status_reason(StatusCode::NOT_FOUND))
+}
+
+fn status_reason(status: StatusCode) -> String {
+    format!("status {status}")
 }
 
 fn unexpected(url: &str, reason: impl Into<String>) -> Error {

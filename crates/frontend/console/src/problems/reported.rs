@@ -4,6 +4,7 @@ use super::{Cause, Found, legacy, name, name_or_id, voters};
 use crate::pb::finding::Kind;
 use crate::pb::problem::Severity::Critical;
 use crate::pb::{MemberHealth, MemberOverview, OverviewResponse};
+use model::sentences;
 
 /// Time after its start in which the others may still report a member as unreachable.
 const STARTING_US: i64 = 20_000_000;
@@ -83,8 +84,8 @@ pub(super) fn add_outages(overview: &OverviewResponse, health: &[MemberHealth], 
 pub(super) fn add_text(member: &MemberOverview, found: &mut Found) {
     let kind = match &*member.error {
         "" => return,
-        text if text.contains(" is corrupt: ") => Kind::CorruptFiles,
-        text if text.contains("another history") => Kind::DivergedPeer,
+        text if sentences::reports_corruption(text) => Kind::CorruptFiles,
+        text if sentences::reports_other_history(text) => Kind::DivergedPeer,
         _ => Kind::Lagging,
     };
     found.add_kind(

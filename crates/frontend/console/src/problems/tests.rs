@@ -110,7 +110,7 @@ fn outages_name_existing_sections_of_the_manual() {
     );
     let mut damaged = cluster(5);
     damaged.members[0].error = "the store is corrupt: bad block".into();
-    damaged.members[1].error = "another history".into();
+    damaged.members[1].error = "the members at http://b have another history".into();
     damaged.members[2].status.as_mut().unwrap().disk_free_bytes = 1;
     damaged.members[3].error = "its disk has not completed a write".into();
     damaged.members[4].status = None;

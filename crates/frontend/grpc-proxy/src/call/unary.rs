@@ -234,8 +234,8 @@ impl ResponseLimits {
     fn admit(&self, len: usize) -> Result<Option<Charge>, Status> {
         let admitted = match &self.memory {
             _ if len > self.bytes_max => Err(Status::resource_exhausted(format!(
-                "grpc: received message larger than max ({len} vs. {})",
-                self.bytes_max
+                "grpc: {}",
+                model::sentences::oversized_message(len, self.bytes_max)
             ))),
             Some(memory) if len + PREFIX_LEN >= SMALL_BYTES => memory.charge(len).map(Some),
             _ => Ok(None),

@@ -9,9 +9,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tonic::Status;
 
-/// etcd's reason for rejecting a watch ID that is in use.
-const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
-
 impl WatchHub {
     /// Opens a stream for a client. Returns its ID.
     pub fn open(&mut self, caller: Caller) -> u64 {
@@ -86,7 +83,9 @@ impl WatchHub {
         let start = request.start_revision;
         let chosen = match start < 0 {
             true => Err(Rejection::Compacted.message()),
-            false => stream.choose_id(request.watch_id).ok_or(DUPLICATE_ID),
+            false => stream
+                .choose_id(request.watch_id)
+                .ok_or(model::sentences::DUPLICATE_WATCH_ID),
         };
         let watch_id = match chosen {
             Ok(watch_id) => watch_id,

@@ -69,12 +69,7 @@ fn report(problem: &Problem, before: &Problem, node: &dyn Node) {
     if urls.is_empty() {
         info!("no peer has diverged any more");
     }
-    let text = match problem.is_split_brain {
-        true => {
-            format!("split brain: the members at {urls} have another history, and both sides take writes")
-        }
-        false => format!("the members at {urls} have another history: they have diverged"),
-    };
+    let text = model::sentences::other_history(&urls, problem.is_split_brain);
     node.set_problem((!urls.is_empty()).then_some(text));
     node.set_diverged(problem.urls.len(), problem.is_split_brain);
 }

@@ -14,7 +14,6 @@ use std::sync::Arc;
 use std::task::Waker;
 
 /// etcd's cancel reasons that are not gRPC statuses (etcd server/storage/mvcc/watcher.go).
-const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 
 impl State {
@@ -42,7 +41,7 @@ impl State {
         }
         let stream = self.streams.get_mut(&stream_id)?;
         let Some(watch_id) = stream.choose_id(request.watch_id) else {
-            self.reject(stream_id, DUPLICATE_ID, wakers);
+            self.reject(stream_id, model::sentences::DUPLICATE_WATCH_ID, wakers);
             return None;
         };
 

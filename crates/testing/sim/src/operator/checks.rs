@@ -386,7 +386,7 @@ impl Operator<'_> {
         self.problems(host)
             .iter()
             .flatten()
-            .any(|error| error.contains("another history"))
+            .any(|error| model::sentences::reports_other_history(error))
     }
 
     /// Checks that two histories do not both acknowledge writes for long, unless both report it. That applies if one lists

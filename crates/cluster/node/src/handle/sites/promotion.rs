@@ -96,10 +96,7 @@ impl Handle {
                     .is_some_and(|member| member.is_learner || keeps_voters)
         };
         if let Some(id) = replicas.iter().find(|id| !can_follow(**id)) {
-            return refused(format!(
-                "member {} is not another learner of this cluster",
-                name(&cluster, *id)
-            ));
+            return refused(model::sentences::cannot_follow(&name(&cluster, *id)));
         }
         let now_ms = self.time_of_day().as_millis() as u64;
         let revision = Revision(membership::next_revision::after_promotion(

@@ -35,8 +35,8 @@ impl fmt::Display for TooLarge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "grpc: received message larger than max ({} vs. {})",
-            self.len, self.max
+            "grpc: {}",
+            model::sentences::oversized_message(self.len, self.max)
         )
     }
 }
