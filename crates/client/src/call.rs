@@ -288,7 +288,7 @@ impl Client {
         let result = self.failover().call(retry, observed).await;
         result.map_err(|status| match Error::from(status) {
             // A member that refuses a request also closes the next connection, which does not tell the reason.
-            error if error.is_unavailable() && refused.load(Ordering::Relaxed) => after_refusal(&error),
+            error if error.is_unavailable() && refused.load(Ordering::Relaxed) => error.after_refusal(),
             error => error,
         })
     }
@@ -381,12 +381,4 @@ fn header(token: &str) -> Result<MetadataValue<Ascii>> {
     token
         .parse()
         .map_err(|_| Error::Malformed("the token cannot be sent in a header".into()))
-}
-
-/// Adds the likely reason to the error of a request that a member has refused before.
-fn after_refusal(error: &Error) -> Error {
-    Error::Rejected {
-        code: Code::Unavailable,
-        message: format!("{error}; a member refuses requests, probably because it has no leader or lags"),
-    }
 }

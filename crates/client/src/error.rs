@@ -1,7 +1,9 @@
 //! Errors of requests.
 
+use crate::connection_failure::{AFTER_REFUSAL, DEADLINE_EXCEEDED, EXPECTS_TLS};
 use api::status::code_name;
 use model::pb::etcdserverpb::WatchResponse;
+use model::{Rejection, sentences};
 use std::path::PathBuf;
 use thiserror::Error;
 use tonic::{Code, Status};
@@ -18,7 +20,7 @@ pub enum Error {
         message: String,
     },
     /// The call timed out. The request may or may not have been executed.
-    #[error("context deadline exceeded")]
+    #[error("{DEADLINE_EXCEEDED}")]
     Timeout,
     /// No endpoint accepted a connection.
     #[error("{}", unreachable(.0))]
@@ -66,13 +68,13 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 pub(crate) const HISTORY_REPLACED: &str =
     "the history that this watch followed is gone: the cluster was restored or replaced";
 
-/// Messages in etcd's table of errors that its client does not recognize.
-const SHOWN_WITH_CODE: &[&str] = &[
-    "etcdserver: invalid client api version",
-    "etcdserver: permission not given",
-    "etcdserver: request timed out, waiting for the applied index took too long",
-    "etcdserver: request timed out, leader transfer took too long",
-    "etcdserver: unknown method",
+/// Rejections in etcd's table of errors that its client does not recognize.
+const SHOWN_WITH_CODE: &[Rejection] = &[
+    Rejection::InvalidClientApiVersion,
+    Rejection::PermissionNotGiven,
+    Rejection::TimeoutAppliedIndex,
+    Rejection::LeaderTransferTimeout,
+    Rejection::UnknownMethod,
 ];
 
 fn unreachable(endpoints: &[Unreachable]) -> String {
@@ -91,29 +93,25 @@ fn watch_ended(response: &WatchResponse) -> String {
         return HISTORY_REPLACED.to_owned();
     }
     if response.compact_revision != 0 {
-        return model::Rejection::Compacted.message().to_owned();
+        return Rejection::Compacted.message().to_owned();
     }
     describe(Code::FailedPrecondition, &response.cancel_reason)
 }
 
 fn describe(code: Code, message: &str) -> String {
+    let is_in_table = Rejection::with_message(message).is_some_and(|known| !SHOWN_WITH_CODE.contains(&known));
     let known = message == "etcdserver: cluster ID mismatch"
-        || message == "etcdserver: invalid auth management"
-        || (message.starts_with("etcdserver: ")
-            && !SHOWN_WITH_CODE.contains(&message)
-            && model::Rejection::ALL
-                .iter()
-                .any(|known| known.message() == message));
+        || (is_in_table && message.starts_with(Rejection::PREFIX));
     if known {
         message.to_owned()
     } else {
-        format!("rpc error: code = {} desc = {message}", code_name(code))
+        sentences::status(code_name(code), message)
     }
 }
 
 /// Returns whether a new token may fix an error with this message.
 pub(crate) fn is_token_rejection(message: &str) -> bool {
-    use model::Rejection::{AuthOldRevision, InvalidAuthToken, UserEmpty};
+    use Rejection::{AuthOldRevision, InvalidAuthToken, UserEmpty};
     // Errors of watches have the status code before the message.
     [InvalidAuthToken, AuthOldRevision, UserEmpty]
         .iter()
@@ -128,10 +126,28 @@ impl Error {
         }
     }
 
+    /// Adds the likely reason to the error of a request that a member has refused before.
+    pub(crate) fn after_refusal(&self) -> Error {
+        Error::unavailable(&format!("{self}; {AFTER_REFUSAL}"))
+    }
+
     /// Returns whether the server rejected the request for this reason.
-    pub fn is(&self, rejection: model::Rejection) -> bool {
+    pub fn is(&self, rejection: Rejection) -> bool {
         matches!(self, Error::Rejected { message, .. } if message == rejection.message())
-            || (rejection == model::Rejection::Compacted && self.is_compacted())
+            || (rejection == Rejection::Compacted && self.is_compacted())
+    }
+
+    /// Returns the reason for which the server has rejected a request or ended a watch, if it is one of etcd's.
+    #[doc(hidden)]
+    pub fn rejection(&self) -> Option<Rejection> {
+        match self {
+            _ if self.is_compacted() => Some(Rejection::Compacted),
+            Error::Rejected { message, .. } => Rejection::with_message(sentences::status_message(message)),
+            Error::WatchEnded(response) => {
+                Rejection::with_message(sentences::status_message(&response.cancel_reason))
+            }
+            _ => None,
+        }
     }
 
     /// Returns whether the server does not have the called service or method.
@@ -161,8 +177,7 @@ impl Error {
         match self {
             Error::Timeout | Error::Unreachable(_) => true,
             Error::Rejected { code, .. } => {
-                matches!(code, Code::Unavailable | Code::Cancelled)
-                    || self.is(model::Rejection::TooManyRequests)
+                matches!(code, Code::Unavailable | Code::Cancelled) || self.is(Rejection::TooManyRequests)
             }
             _ => false,
         }
@@ -221,7 +236,7 @@ impl From<Status> for Error {
         }
         // The response is an alert of a TLS server, parsed as an HTTP/2 frame.
         if message.ends_with("frame with invalid size") {
-            message = "the server does not use HTTP/2 without TLS: try https://".to_owned();
+            message = EXPECTS_TLS.to_owned();
         }
         Error::Rejected { code, message }
     }

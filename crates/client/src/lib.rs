@@ -4,6 +4,7 @@ mod background;
 mod bugs;
 mod call;
 mod clock;
+mod connection_failure;
 mod duplex;
 mod error;
 pub mod kv;
@@ -21,6 +22,8 @@ pub use crate::lease::KeepAlive;
 pub use crate::lease::waiter::Lapse;
 pub use crate::transport::tls::tls_config;
 pub use call::{Client, outlast_outage};
+#[doc(hidden)]
+pub use connection_failure::ConnectionFailure;
 pub use error::{Error, Result, Unreachable};
 pub use options::{Endpoint, Options, Tls};
 pub use recipes::election::{Election, Observer};

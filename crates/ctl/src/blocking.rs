@@ -1,11 +1,13 @@
 //! A client with blocking calls, for the crate `restore-prefix`.
 
+use crate::exit::Failure;
 use client::Client;
 use client::pb::etcdserverpb::{
     HashKvRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse, StatusRequest, TxnRequest,
 };
-use model::Rejection;
+use model::{Code, Rejection, sentences};
 use restore_prefix::{CallError, Cluster};
+use std::sync::{Arc, Mutex, PoisonError};
 use tokio::runtime::Handle;
 
 /// A cluster behind blocking calls.
@@ -13,49 +15,83 @@ use tokio::runtime::Handle;
 pub struct BlockingClient {
     pub(crate) client: Client,
     runtime: Handle,
+    /// Shared with clones.
+    last_error: Arc<Mutex<Option<client::Error>>>,
 }
 
 impl BlockingClient {
     /// Wraps a client. Another thread must drive `runtime`.
     pub fn new(client: Client, runtime: Handle) -> BlockingClient {
-        BlockingClient { client, runtime }
+        BlockingClient {
+            client,
+            runtime,
+            last_error: Arc::default(),
+        }
+    }
+
+    /// Adds the error of the last failed call to a failure that quotes it. [`CallError`] keeps only its text.
+    pub(crate) fn add_cause(&self, failure: Failure) -> Failure {
+        match self
+            .last_error
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
+        {
+            Some(error) if failure.cause().is_none() && failure.message().contains(&error.to_string()) => {
+                failure.because(error)
+            }
+            _ => failure,
+        }
     }
 
     fn call<T>(&self, call: impl Future<Output = client::Result<T>>) -> Result<T, CallError> {
-        self.runtime.block_on(call).map_err(|error| {
-            let certain = [
-                Rejection::Compacted,
-                Rejection::LeaseNotFound,
-                Rejection::PermissionDenied,
-                Rejection::TooManyOps,
-                Rejection::RequestTooLarge,
-                Rejection::ResponseTooLarge,
-            ];
-            let rejection = certain.into_iter().find(|rejection| error.is(*rejection));
-            rejection.map_or_else(|| CallError::Failed(error.to_string()), CallError::Rejected)
-        })
+        self.runtime.block_on(call).map_err(|error| self.convert(error))
+    }
+
+    fn convert(&self, error: client::Error) -> CallError {
+        let certain = [
+            Rejection::Compacted,
+            Rejection::LeaseNotFound,
+            Rejection::PermissionDenied,
+            Rejection::TooManyOps,
+            Rejection::RequestTooLarge,
+            Rejection::ResponseTooLarge,
+        ];
+        let rejection = certain.into_iter().find(|rejection| error.is(*rejection));
+        let converted = rejection.map_or_else(|| CallError::Failed(error.to_string()), CallError::Rejected);
+        *self.last_error.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+        converted
     }
 }
 
 impl Cluster for BlockingClient {
     fn range(&mut self, request: RangeRequest) -> Result<RangeResponse, CallError> {
         let can_shrink = request.limit > 1;
-        match self.call(self.client.range(request)) {
-            // tonic's words for a response above the client's own limit.
-            Err(CallError::Failed(text)) if can_shrink && text.contains("message length too large") => {
-                Err(CallError::Rejected(Rejection::ResponseTooLarge))
-            }
-            result => result,
-        }
+        self.runtime
+            .block_on(self.client.range(request))
+            .map_err(|error| match error {
+                // The client's own limit. A rate limit of the server is ResourceExhausted, and etcd's rejections have known texts.
+                client::Error::Rejected { code, .. }
+                    if can_shrink
+                        && code as i32 == Code::OutOfRange as i32
+                        && error.rejection().is_none() =>
+                {
+                    CallError::Rejected(Rejection::ResponseTooLarge)
+                }
+                _ => self.convert(error),
+            })
     }
 
     fn txn(&mut self, request: TxnRequest) -> Result<bool, CallError> {
-        match self.call(self.client.txn(request)) {
-            // gRPC's words for a request that is far above the server's limit.
-            Err(CallError::Failed(text)) if text.contains("received message larger than max") => {
+        match self.runtime.block_on(self.client.txn(request)) {
+            Ok(response) => Ok(response.succeeded),
+            // A request far above the server's limit. An exceeded quota has the same code.
+            Err(client::Error::Rejected { message, .. })
+                if sentences::reports_oversized_message(&message) =>
+            {
                 Err(CallError::Rejected(Rejection::RequestTooLarge))
             }
-            result => Ok(result?.succeeded),
+            Err(error) => Err(self.convert(error)),
         }
     }
 

@@ -6,7 +6,7 @@ use crate::go;
 use crate::output::{print_line, write_out};
 use crate::print::{Format, Printer, Report};
 use client::pb::etcdserverpb::{MemberListRequest, ResponseHeader};
-use client::{Client, Options, Tls, Unreachable};
+use client::{Client, Options, Tls};
 use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -119,16 +119,15 @@ impl Context {
     async fn client_among(&self, endpoints: Vec<String>, purpose: Purpose) -> Result<Client> {
         let connected = self.connect(endpoints, purpose).await;
         connected.map_err(|error| {
-            let client::Error::Unreachable(endpoints) = error else {
+            if !matches!(error, client::Error::Unreachable(_)) {
                 return connect_failure(error);
-            };
-            let hint = self.hint(&endpoints);
-            let error = client::Error::Unreachable(endpoints);
-            let message = format!("{error}\n{hint}");
+            }
+            let advice = crate::advice::of_unreachable(&error, self.endpoints_given);
+            let failure = Failure::from(error).with_line(Some(advice));
             // With credentials, etcdctl connects before the request, and has another exit code for that.
             match self.options.credentials {
-                Some(_) => Failure::connection(message),
-                None => Failure::error(message),
+                Some(_) => failure.into_connection(),
+                None => failure,
             }
         })
     }
@@ -203,25 +202,6 @@ impl Context {
         Ok(client.with_timeout(None))
     }
 
-    /// Returns what to do about endpoints that cannot be reached.
-    fn hint(&self, endpoints: &[Unreachable]) -> &'static str {
-        let has = |text: &str| endpoints.iter().any(|endpoint| endpoint.reason.contains(text));
-        if has("InvalidContentType") {
-            "The server does not use TLS there: leave out https:// and the certificate flags."
-        } else if has("alert") {
-            "The server rejected the client certificate: check --cert and --key."
-        } else if has("certificate") {
-            "Set the CA that signed the server's certificate with --cacert, and use an address that the certificate has."
-        } else if has("lookup") {
-            "Check the host name in --endpoints."
-        } else if self.endpoints_given {
-            "Check that the server is running and that --endpoints has its address."
-        } else {
-            "Start the server, or set its address with --endpoints or the variable ETCDCTL_ENDPOINTS. With the \
-             production setup, work on the machine that has quorate-setup/clients/root/env, and load that file."
-        }
-    }
-
     /// Returns the endpoints of the flag, or with `--cluster` those of all members.
     pub async fn endpoints(&self, cluster: bool) -> Result<Vec<String>> {
         if !cluster {
@@ -239,6 +219,7 @@ impl Context {
             Failure::error(format!(
                 "failed to fetch endpoints from etcd cluster member list: {error}"
             ))
+            .because(error)
         })?;
         let urls = Vec::from_iter(members.members.into_iter().flat_map(|member| member.client_urls));
         crate::advertised::warn_if_unresolvable(&urls).await;
@@ -301,7 +282,7 @@ fn bulk_options(mut options: Options) -> Options {
 fn connect_failure(error: client::Error) -> Failure {
     match error {
         client::Error::Endpoint { .. } | client::Error::Certificate { .. } => Failure::settings(error),
-        _ => Failure::connection(error),
+        _ => Failure::of_connection(error),
     }
 }
 

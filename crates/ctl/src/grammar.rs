@@ -1,6 +1,6 @@
 //! Rules of cobra, the Go library behind etcd's command lines.
 
-use crate::exit::Failure;
+use crate::exit::report::Failure;
 use crate::go;
 use crate::output::write_styled;
 use clap::error::{ContextKind, ContextValue, ErrorKind};

@@ -32,13 +32,17 @@ pub use cli::help::documented as command_line;
 pub use command::access::user::new_password;
 pub use command::completion::{PAGES as COMPLETION_PAGES, print_script};
 pub use command::keys::{txn, watch_args};
-pub use exit::Failure;
-pub use output::write_out;
+pub use exit::report::Failure;
 #[doc(hidden)]
 pub use {blocking::BlockingClient, command::transfer::parse_time, file_access::inherit_access};
 
 use std::ffi::OsString;
 use std::process::ExitCode;
+
+/// Writes to standard output without buffering. A terminal gets control characters as escapes.
+pub fn write_out(bytes: &[u8]) -> Result<(), Failure> {
+    Ok(output::write_out(bytes)?)
+}
 
 /// Runs a command line, which begins with the name of the program.
 pub fn run(args: Vec<OsString>) -> ExitCode {
@@ -65,6 +69,6 @@ pub fn run(args: Vec<OsString>) -> ExitCode {
     runtime.shutdown_background();
     match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.with_usage(&command).report(),
+        Err(failure) => Failure::from(failure).with_usage(&command).report(),
     }
 }

@@ -3,8 +3,8 @@
 //! The grammar takes any number of arguments, because etcd's tools have their own messages and exit codes for a wrong
 //! number. The documented form of a command has each argument by name.
 
-use crate::exit::{Failure, Result};
-use crate::output::write_out;
+use crate::exit::report::{Failure, Result};
+use crate::write_out;
 use crate::{completion, grammar};
 use clap::builder::StyledStr;
 use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};

@@ -9,7 +9,40 @@ pub fn to_go_error(error: io::Error) -> io::Error {
     let Some(cause) = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>()) else {
         return error;
     };
-    io::Error::new(error.kind(), text(cause))
+    io::Error::new(error.kind(), Translated(cause.clone()))
+}
+
+/// An error of rustls with Go's message.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", text(.0))]
+struct Translated(Error);
+
+/// Returns whether a connection has failed because of a certificate: the own one, or that of the other side.
+#[doc(hidden)]
+pub fn is_certificate_error(error: &io::Error) -> bool {
+    use AlertDescription::{
+        BadCertificate, CertificateExpired, CertificateRequired, CertificateRevoked, CertificateUnknown,
+        UnknownCA, UnsupportedCertificate,
+    };
+    let Some(cause) = error.get_ref() else {
+        return false;
+    };
+    let translated = cause.downcast_ref::<Translated>().map(|translated| &translated.0);
+    match translated.or(cause.downcast_ref()) {
+        Some(Error::InvalidCertificate(_) | Error::NoCertificatesPresented) => true,
+        Some(Error::AlertReceived(alert)) => matches!(
+            alert,
+            BadCertificate
+                | CertificateExpired
+                | CertificateRequired
+                | CertificateRevoked
+                | CertificateUnknown
+                | UnknownCA
+                | UnsupportedCertificate
+        ),
+        Some(_) => false,
+        None => cause.is::<crate::Error>(),
+    }
 }
 
 /// Like [`to_go_error`], but only for the reasons to reject a certificate for which rustls has no message of its own.
@@ -113,4 +146,26 @@ fn alert_text(alert: AlertDescription) -> String {
         other => return format!("{other:?}"),
     };
     text.to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_of_certificates_are_recognized_by_their_type() {
+        let translated = |error: Error| to_go_error(io::Error::other(error));
+        assert!(is_certificate_error(&translated(
+            CertificateError::UnknownIssuer.into()
+        )));
+        assert!(is_certificate_error(&translated(Error::AlertReceived(
+            AlertDescription::UnknownCA
+        ))));
+        assert!(!is_certificate_error(&translated(
+            InvalidMessage::InvalidContentType.into()
+        )));
+        assert!(!is_certificate_error(&io::Error::other(
+            "no route to certificates.example"
+        )));
+    }
 }

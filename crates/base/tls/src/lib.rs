@@ -26,7 +26,7 @@ pub use certificate::{Certificate, Resolver};
 pub use client::Client;
 pub use error::Error;
 pub use expiry::{CertificateInUse, certificates_in_use};
-pub use go_errors::{explain_rejection, to_go_error};
+pub use go_errors::{explain_rejection, is_certificate_error, to_go_error};
 pub use options::{AllowedNames, KeyPairPaths, Options};
 pub use protocol::Protocol;
 pub use provider::library;

@@ -1,9 +1,11 @@
 //! One HTTP/2 connection per endpoint, opened by the first request or ahead of it.
 
+use crate::connection_failure::DEADLINE_EXCEEDED;
 use crate::options::{Address, Endpoint, Options};
 use crate::{Error, Result};
 use http::Uri;
 use hyper_util::rt::TokioIo;
+use rustls::AlertDescription;
 use rustls::pki_types::ServerName;
 use std::io;
 use std::pin::Pin;
@@ -27,19 +29,17 @@ pub(crate) const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
 /// the server checks the client's certificate. The alert then arrives in place of the response, and the transport only
 /// reports that the connection was closed.
 #[derive(Clone, Default)]
-pub(crate) struct LastTlsAlert(Arc<Mutex<Option<String>>>);
+pub(crate) struct LastTlsAlert(Arc<Mutex<Option<AlertDescription>>>);
 
 impl LastTlsAlert {
-    pub(crate) fn take(&self) -> Option<String> {
+    pub(crate) fn take(&self) -> Option<AlertDescription> {
         self.0.lock().ok()?.take()
     }
 
     fn record(&self, error: &io::Error) {
         let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
-        if let (Some(alert @ rustls::Error::AlertReceived(_)), Ok(mut last)) = (cause, self.0.lock()) {
-            *last = Some(format!(
-                "connection error: desc = \"transport: authentication handshake failed: {alert}\""
-            ));
+        if let (Some(rustls::Error::AlertReceived(alert)), Ok(mut last)) = (cause, self.0.lock()) {
+            *last = Some(*alert);
         }
     }
 }
@@ -102,12 +102,9 @@ impl Dialer {
                 self.alert.take();
                 return Err(reason(&error));
             }
-            // Begins with the text of Go's clients, which scripts search for.
             Err(_) => {
                 let waited = self.timeout;
-                return Err(format!(
-                    "context deadline exceeded (no response within {waited:?})"
-                ));
+                return Err(format!("{DEADLINE_EXCEEDED} (no response within {waited:?})"));
             }
         };
         if let Ok(mut opened) = self.opened.lock() {

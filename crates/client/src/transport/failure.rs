@@ -11,7 +11,7 @@ use tonic::{Code, Status};
 pub(crate) fn outcome(status: &Status) -> Outcome {
     // The limit for responses has these codes too, and applies after the write.
     let may_be_own_limit = matches!(status.code(), Code::ResourceExhausted | Code::OutOfRange)
-        && !status.message().starts_with("etcdserver: ");
+        && !status.message().starts_with(Rejection::PREFIX);
     if is_unprocessed(status) {
         Outcome::NotApplied
     } else if is_broken(status) || may_be_own_limit {
@@ -26,7 +26,9 @@ pub(crate) fn outcome(status: &Status) -> Outcome {
 #[error("authentication handshake failed")]
 struct Handshake;
 
-pub(crate) fn handshake_failure(message: String) -> Status {
+pub(crate) fn handshake_failure(alert: rustls::AlertDescription) -> Status {
+    let alert = rustls::Error::AlertReceived(alert);
+    let message = format!("connection error: desc = \"transport: authentication handshake failed: {alert}\"");
     let mut status = Status::unavailable(message);
     status.set_source(Arc::new(Handshake));
     status

@@ -367,7 +367,7 @@ impl Multiplexer {
         let (bytes, bytes_max) = (response.encoded_len(), self.response_bytes_max);
         if bytes > bytes_max {
             let code = Code::OutOfRange;
-            let message = format!("received message larger than max ({bytes} vs. {bytes_max})");
+            let message = model::sentences::oversized_message(bytes, bytes_max);
             return self.end(id, Error::Rejected { code, message });
         }
         if response.canceled {

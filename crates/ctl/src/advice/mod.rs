@@ -4,9 +4,9 @@ mod tls_probe;
 
 use crate::context::Context;
 use crate::exit::Failure;
-use client::Outcome;
 use client::pb::etcdserverpb::StatusRequest;
-use model::Rejection;
+use client::{ConnectionFailure, Error, Outcome};
+use model::{Rejection, sentences};
 use std::time::Duration;
 
 /// Time limit for asking an endpoint about its state after a timeout.
@@ -24,44 +24,64 @@ pub const EXPECTS_TLS: &str = "The server expects TLS, or this is its peer port:
 const PEER_PORT: &str =
     "This looks like the peer port (2380 by default): set --endpoints to a client URL (2379 by default).";
 
-/// Parts of errors whose cause is certain, and the advice. The first match counts.
-const KNOWN: &[(&str, &str)] = &[
-    ("etcdserver: no leader", NO_LEADER),
-    (
-        "CertificateRequired",
-        "The server requires a client certificate: set --cert and --key.",
-    ),
-    (
-        "received fatal alert",
-        "The server rejected the client certificate: check --cert and --key, and that the server trusts their CA.",
-    ),
-    ("try https://", EXPECTS_TLS),
-    (
-        "InvalidContentType",
-        "The server does not use TLS there: leave out https:// and the certificate flags.",
-    ),
-    (
-        "etcdserver: user name is empty",
-        "The cluster requires a login: set --user, or a client certificate with --cert and --key.",
-    ),
-    (
-        "etcdserver: mvcc: database space exceeded",
-        "The store has reached its quota: 'quoratectl top' shows how much of it is old revisions, and what to do. \
-         Members with the setting compact-when-full discard old revisions by themselves.",
-    ),
-];
+/// Returns the advice for an error whose cause is certain.
+pub fn known(error: &Error) -> Option<&'static str> {
+    use ConnectionFailure::{
+        CertificateRejected, CertificateRequired, RequestRefused, ServerExpectsTls, ServerLacksTls,
+        UnknownHost, UntrustedServer,
+    };
+    Some(match (error.connection_failure(), error.rejection()) {
+        (Some(RequestRefused), _) | (_, Some(Rejection::NoLeader)) => NO_LEADER,
+        (Some(CertificateRequired), _) => "The server requires a client certificate: set --cert and --key.",
+        (Some(CertificateRejected), _) => {
+            "The server rejected the client certificate: check --cert and --key, and that the server trusts their CA."
+        }
+        (Some(ServerExpectsTls), _) => EXPECTS_TLS,
+        (Some(ServerLacksTls), _) => {
+            "The server does not use TLS there: leave out https:// and the certificate flags."
+        }
+        (Some(UntrustedServer), _) => {
+            "Set the CA that signed the server's certificate with --cacert, and use an address that the certificate has."
+        }
+        (Some(UnknownHost), _) => "Check the host name in --endpoints.",
+        (_, Some(Rejection::UserEmpty)) => {
+            "The cluster requires a login: set --user, or a client certificate with --cert and --key."
+        }
+        (_, Some(Rejection::NoSpace)) => {
+            "The store has reached its quota: 'quoratectl top' shows how much of it is old revisions, and what to do. \
+             Members with the setting compact-when-full discard old revisions by themselves."
+        }
+        _ => return None,
+    })
+}
+
+/// Returns what to do about endpoints that cannot be reached. `are_given` is false for the default endpoint.
+pub fn of_unreachable(error: &Error, are_given: bool) -> &'static str {
+    known(error).unwrap_or(match are_given {
+        true => "Check that the server is running and that --endpoints has its address.",
+        false => {
+            "Start the server, or set its address with --endpoints or the variable ETCDCTL_ENDPOINTS. With the \
+             production setup, work on the machine that has quorate-setup/clients/root/env, and load that file."
+        }
+    })
+}
 
 /// Adds the cause and the remedy to the error of a command, if they are known.
 pub async fn explain(context: &Context, failure: Failure) -> Failure {
     // An error of several lines has its advice already.
-    let Some(message) = failure.message.as_ref().filter(|text| !text.contains('\n')) else {
+    let Some(error) = failure
+        .request_error()
+        .filter(|_| !failure.message().contains('\n'))
+        .cloned()
+    else {
         return failure;
     };
-    let denial = message.contains(Rejection::PermissionDenied.message());
-    let denial = denial.then(|| missing_permission(context));
-    let advice = find(context, message).await.or(denial.as_deref());
-    let message = Some(without_transport_errors(message));
-    Failure { message, ..failure }.with_line(advice)
+    let denial =
+        (error.rejection() == Some(Rejection::PermissionDenied)).then(|| missing_permission(context));
+    let advice = find(context, &error).await.or(denial.as_deref());
+    failure
+        .map_message(|message| message.replace(&error.to_string(), &short(&error)))
+        .with_line(advice)
 }
 
 /// Names the user, who often comes from the environment.
@@ -77,89 +97,63 @@ fn missing_permission(context: &Context) -> String {
 }
 
 /// Returns the advice for an error.
-pub async fn find(context: &Context, message: &str) -> Option<&'static str> {
-    match known(message) {
-        None if has_unclear_cause(message) => {
-            let (lacks_tls, advice) = tokio::join!(lacks_tls(context), probe(context, message));
+pub async fn find(context: &Context, error: &Error) -> Option<&'static str> {
+    match known(error) {
+        None if has_unclear_cause(error) => {
+            let (lacks_tls, advice) = tokio::join!(lacks_tls(context), probe(context, is_timeout(error)));
             if lacks_tls { Some(EXPECTS_TLS) } else { advice }
         }
         known => known,
     }
 }
 
-/// Returns the advice for an error whose text tells the cause.
-fn known(message: &str) -> Option<&'static str> {
-    if is_refusal(message) {
-        return Some(NO_LEADER);
-    }
-    let found = KNOWN.iter().find(|(part, _)| message.contains(part));
-    found.map(|(_, advice)| *advice)
-}
-
-fn is_refusal(message: &str) -> bool {
-    message.contains("a member refuses requests")
-}
-
-/// Replaces the nested errors of a failed connection, which name the layers of the transport.
-pub fn without_transport_errors(message: &str) -> String {
-    let Some((before, error)) = message.split_once("rpc error") else {
-        return message.to_owned();
+/// Replaces the nested errors of a failed connection, which name the layers of the transport. Errors of TLS keep their
+/// text, which has the cause.
+fn without_transport_errors(error: &Error) -> Error {
+    let message = match error.connection_failure() {
+        _ if !matches!(error, Error::Rejected { .. }) => return error.clone(),
+        Some(ConnectionFailure::RequestRefused) => Rejection::NoLeader.message(),
+        Some(ConnectionFailure::Refused) => "connection refused",
+        Some(ConnectionFailure::Unresponsive) => "the member has stopped responding",
+        Some(ConnectionFailure::Broken) => "the connection to the member failed",
+        _ => return error.clone(),
     };
-    let after = if before.ends_with('(') { ")" } else { "" };
-    match transport_cause(error) {
-        _ if is_refusal(message) => format!("{before}etcdserver: no leader{after}"),
-        Some(cause) => format!("{before}rpc error: code = Unavailable desc = {cause}{after}"),
-        None => message.to_owned(),
+    Error::Rejected {
+        code: (model::Code::Unavailable as i32).into(),
+        message: message.to_owned(),
     }
 }
 
-/// Returns the cause of a failed connection in plain words. Errors of TLS keep their text, which has the cause.
-fn transport_cause(error: &str) -> Option<&'static str> {
-    let error = error.to_lowercase();
-    let has = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
-    if has(&[
-        "certificate",
-        "handshake",
-        "alert",
-        "invalidcontenttype",
-        "lookup",
-    ]) {
-        None
-    } else if has(&["connection refused"]) {
-        Some("connection refused")
-    } else if has(&["keep-alive timed out"]) {
-        Some("the member has stopped responding")
-    } else {
-        let layers = [
-            "transport error",
-            "h2 protocol error",
-            "http2 error",
-            "operation was canceled",
-        ];
-        has(&layers).then_some("the connection to the member failed")
-    }
+/// Returns an error as etcdctl prints it, but with a failed connection in plain words.
+pub fn short(error: &Error) -> String {
+    without_transport_errors(error).to_string()
+}
+
+/// Like [`short`], without the code of gRPC, which does not help users.
+pub fn without_code(error: &Error) -> String {
+    sentences::status_message(&short(error)).to_owned()
 }
 
 /// Returns an error for a screen or a page: without codes, and without Go's words for a timeout.
-pub fn plain(error: &client::Error) -> String {
-    let text = without_transport_errors(&error.to_string());
-    match (error, text.split_once(" desc = ")) {
-        (client::Error::Timeout, _) => "no response in time".to_owned(),
-        (_, Some((_, reason))) => reason.to_owned(),
-        (_, None) => text,
+pub fn plain(error: &Error) -> String {
+    match error {
+        Error::Timeout => "no response in time".to_owned(),
+        error => without_code(error),
     }
 }
 
-fn has_unclear_cause(message: &str) -> bool {
-    let symptoms = [
-        "context deadline exceeded",
-        "request timed out",
-        "code = Unimplemented",
-        "code = Unavailable",
-        "the connection to the member failed",
-        "does not have this service",
-    ];
-    symptoms.iter().any(|symptom| message.contains(symptom))
+fn is_timeout(error: &Error) -> bool {
+    matches!(error, Error::Timeout) || error.connection_failure() == Some(ConnectionFailure::TimedOut)
+}
+
+/// Returns whether an error is a symptom of an outage or of a wrong endpoint.
+fn has_unclear_cause(error: &Error) -> bool {
+    use Rejection::{LeaderChanged, LeaderTransferTimeout, NoLeader, Stopped, UnhealthyCluster};
+    match error.rejection() {
+        Some(LeaderChanged | NoLeader | Stopped | UnhealthyCluster) => false,
+        Some(LeaderTransferTimeout) => true,
+        _ => is_timeout(error) || error.is_unavailable() || error.is_unimplemented(),
+    }
 }
 
 /// Returns whether a command, such as `quoratectl lease grant`, makes one change and ends.
@@ -177,8 +171,8 @@ pub fn is_write(command: &str) -> bool {
 
 /// Returns what is known about the write of a failed command, unless the error is a rejection, which tells that.
 pub fn outcome(context: &Context, failure: &Failure) -> Option<&'static str> {
-    let message = failure.message.as_deref()?;
-    let is_outage = has_unclear_cause(message) || message.contains("cannot connect to");
+    let is_outage = |error| has_unclear_cause(error) || matches!(error, &Error::Unreachable(_));
+    let is_outage = failure.request_error().is_some_and(is_outage);
     match context.last_client().and_then(|client| client.last_write()) {
         Some(Outcome::Unknown) => Some(
             "The outcome is unknown: the write may have been applied, or may still be. Check before you repeat it.",
@@ -204,7 +198,7 @@ pub async fn lacks_tls(context: &Context) -> bool {
 }
 
 /// Asks the endpoints for their state, if the error can have several causes.
-async fn probe(context: &Context, message: &str) -> Option<&'static str> {
+async fn probe(context: &Context, has_timed_out: bool) -> Option<&'static str> {
     let status = async {
         let client = match context.last_client() {
             Some(client) => client,
@@ -212,7 +206,6 @@ async fn probe(context: &Context, message: &str) -> Option<&'static str> {
         };
         Some(client.status(StatusRequest {}).await)
     };
-    let has_timed_out = message.contains("context deadline exceeded");
     let limit = if has_timed_out {
         // The client needs time to pass each endpoint that hangs.
         PROBE_TIMEOUT * (2 * context.endpoints.len().clamp(1, 5) as u32 - 1)
@@ -231,18 +224,18 @@ async fn probe(context: &Context, message: &str) -> Option<&'static str> {
 }
 
 /// Returns the advice for the error of a method that every client port serves.
-pub fn of_endpoint(error: &client::Error) -> Option<&'static str> {
+pub fn of_endpoint(error: &Error) -> Option<&'static str> {
     match error.is_unimplemented() {
         true => Some(PEER_PORT),
-        false => known(&error.to_string()),
+        false => known(error),
     }
 }
 
 /// Returns the reason of a failure in a message that names the endpoint already.
-pub fn reason(error: &client::Error) -> String {
+pub fn reason(error: &Error) -> String {
     match error {
-        client::Error::Unreachable(endpoints) if endpoints.len() == 1 => endpoints[0].reason.clone(),
-        error => without_transport_errors(&error.to_string()),
+        Error::Unreachable(endpoints) if endpoints.len() == 1 => endpoints[0].reason.clone(),
+        error => short(error),
     }
 }
 
@@ -261,11 +254,11 @@ mod tests {
         );
         let tls = "transport error: invalid peer certificate: Expired";
         assert_eq!(shown(tls), tls);
-        assert_eq!(plain(&client::Error::Timeout), "no response in time");
+        assert_eq!(plain(&Error::Timeout), "no response in time");
     }
 
-    fn tonic_error(message: &str) -> client::Error {
-        client::Error::Rejected {
+    fn tonic_error(message: &str) -> Error {
+        Error::Rejected {
             code: 14.into(),
             message: message.into(),
         }
@@ -273,15 +266,39 @@ mod tests {
 
     #[test]
     fn a_refusal_is_one_short_error() {
-        let nested = "rpc error: code = Unavailable desc = rpc error: code = Unavailable desc = h2 protocol error; a \
-                      member refuses requests, probably because it has no leader or lags";
-        assert_eq!(known(nested), Some(NO_LEADER));
-        assert_eq!(without_transport_errors(nested), "etcdserver: no leader");
-        assert_eq!(
-            without_transport_errors(&format!("failed to grant lease ({nested})")),
-            "failed to grant lease (etcdserver: no leader)"
+        let nested = tonic_error(
+            "rpc error: code = Unavailable desc = h2 protocol error; a member refuses requests, probably because it has no \
+             leader or lags",
         );
-        let other = "rpc error: code = Unknown desc = lessor is not primary";
-        assert_eq!((known(other), &*without_transport_errors(other)), (None, other));
+        assert_eq!(
+            (known(&nested), &*short(&nested)),
+            (Some(NO_LEADER), "etcdserver: no leader")
+        );
+        let other = Error::Rejected {
+            code: 2.into(),
+            message: "lessor is not primary".into(),
+        };
+        assert_eq!(
+            (known(&other), &*short(&other)),
+            (None, "rpc error: code = Unknown desc = lessor is not primary")
+        );
+    }
+
+    #[test]
+    fn a_name_in_an_error_does_not_change_the_advice() {
+        let reason = "invalid peer certificate: certificate not valid for name \"alertmanager\"".to_owned();
+        let error = Error::Unreachable(vec![client::Unreachable {
+            endpoint: "alertmanager:2379".to_owned(),
+            reason,
+        }]);
+        assert!(of_unreachable(&error, true).contains("--cacert"));
+        let quota = Error::Rejected {
+            code: 8.into(),
+            message: "prefix /transport error/ is full".into(),
+        };
+        assert_eq!(
+            (known(&quota), &*plain(&quota)),
+            (None, "prefix /transport error/ is full")
+        );
     }
 }

@@ -23,7 +23,7 @@ pub const ETCD_VERSION: &str = "3.7.1";
 pub(crate) async fn run(invocation: Invocation) -> Result {
     match &invocation.command {
         Command::Version => return version(),
-        Command::Completion(flags) => return completion::print_script(&flags.args, documented()),
+        Command::Completion(flags) => return Ok(completion::print_script(&flags.args, documented())?),
         Command::Options => return options(),
         _ => {}
     }

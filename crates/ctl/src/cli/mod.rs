@@ -13,7 +13,7 @@ use crate::command::exploration::{diff, du, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
 use crate::command::transfer::{export, import, rollback};
 use crate::command::{check, completion, make_mirror, migrate, site};
-use crate::exit::{Failure, Result};
+use crate::exit::report::{Failure, Result};
 use crate::global_flags::{Global, PREFIX, variable};
 use crate::grammar::{self, ctl_name};
 use crate::output::log;

@@ -1,6 +1,6 @@
 //! The commands on files that etcdctl had until 3.5. Scripts still use them, so `quorateutl` is called for them.
 
-use crate::exit::Failure;
+use crate::exit::report::Failure;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::Command;

@@ -1,9 +1,9 @@
 //! `completion`
 
 use crate::completion;
-use crate::exit::{Failure, Result};
+use crate::exit::report::{Failure, Result};
 use crate::manual::Page;
-use crate::output::write_out;
+use crate::write_out;
 use clap::Args;
 
 /// Documentation of the command, for `quorateutl` too.

@@ -9,18 +9,12 @@ use prost::Message;
 
 /// Returns the failure of a request to the service.
 pub fn failure(error: client::Error) -> Failure {
-    if error.is_unimplemented() {
-        return Failure::error(
-            "the server does not have this service. It needs Quorate with --enable-console; etcd does not have it, \
-             nor does a build without the feature `console`. `quoratectl console` works with all of them",
-        );
-    }
-    let text = crate::advice::without_transport_errors(&error.to_string());
-    // The codes of gRPC do not help users.
-    match text.split_once(" desc = ") {
-        Some((_, reason)) => Failure::error(reason),
-        None => Failure::error(text),
-    }
+    let message = match error.is_unimplemented() {
+        true => "the server does not have this service. It needs Quorate with --enable-console; etcd does not have it, \
+                 nor does a build without the feature `console`. `quoratectl console` works with all of them".to_owned(),
+        false => crate::advice::without_code(&error),
+    };
+    Failure::error(message).because(error)
 }
 
 /// Connects for a query that can take long. It has a timeout only if one was given.

@@ -36,7 +36,11 @@ impl MemberNames {
 
     fn find(&self, text: &str) -> Result<u64> {
         let id = member_id(text);
-        if self.0.iter().any(|member| Ok(member.id) == id) {
+        if self
+            .0
+            .iter()
+            .any(|member| id.as_ref().is_ok_and(|id| *id == member.id))
+        {
             return id;
         }
         let named = self

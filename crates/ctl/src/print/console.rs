@@ -1,6 +1,6 @@
 //! Responses of the console service, which etcdctl does not have.
 
-use crate::exit::{Failure, Result};
+use crate::exit::report::{Failure, Result};
 use crate::go;
 use client::kv;
 use client::pb::mvccpb::event::EventType;

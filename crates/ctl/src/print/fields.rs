@@ -2,7 +2,7 @@
 
 use super::report::{Report, unsupported};
 use super::table;
-use crate::exit::Result;
+use crate::exit::report::Result;
 use crate::go::quote;
 use bytes::Bytes;
 use client::kv;

@@ -2,7 +2,7 @@
 
 use super::report::{Health, Report};
 use super::table;
-use crate::exit::Result;
+use crate::exit::report::Result;
 use crate::go::{Array, Object, json_bytes, json_string};
 use bytes::Bytes;
 use client::kv;

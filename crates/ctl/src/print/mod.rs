@@ -14,7 +14,7 @@ pub mod top;
 
 pub use report::{Health, Report};
 
-use crate::exit::{Failure, Result};
+use crate::exit::report::{Failure, Result};
 use std::io::IsTerminal;
 
 /// Output format (`--write-out`).

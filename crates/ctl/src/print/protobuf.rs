@@ -1,7 +1,7 @@
 //! The response messages as they came over the wire.
 
 use super::report::{Report, unsupported};
-use crate::exit::Result;
+use crate::exit::report::Result;
 use client::pb::etcdserverpb::ResponseHeader;
 use prost::Message;
 

@@ -1,6 +1,6 @@
 //! The responses that commands print.
 
-use crate::exit::Failure;
+use crate::exit::report::Failure;
 use client::pb::etcdserverpb::*;
 use std::time::Duration;
 

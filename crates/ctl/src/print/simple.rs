@@ -2,7 +2,7 @@
 
 use super::report::Report;
 use super::{Printer, table};
-use crate::exit::Result;
+use crate::exit::report::Result;
 use bytes::Bytes;
 use client::kv;
 use client::pb::authpb::Permission;

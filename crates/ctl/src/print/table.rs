@@ -1,7 +1,7 @@
 //! The table format, and the rows that it shares with the simple format.
 
 use super::report::{Health, Report, unsupported};
-use crate::exit::Result;
+use crate::exit::report::Result;
 use crate::go;
 use client::pb::etcdserverpb::{HashKvResponse, MemberListResponse, StatusResponse};
 

@@ -66,8 +66,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let client = context.status_client().await?;
     let separator = Bytes::from(flags.separator);
     // Fails with an explanation if the server does not have the service.
-    let overview = request::load(&client, &Screen::Overview, &separator, false).await;
-    let overview = overview.map_err(Failure::error)?;
+    let overview = request::load(&client, &Screen::Overview, &separator, false).await?;
     let mut app = App::new(flags.write);
     app.set_time(now_ms());
     app.loaded(&Screen::Overview, Ok(overview));
@@ -133,7 +132,10 @@ async fn serve(mut terminal: DefaultTerminal, client: &Client, mut app: App, sep
                     loading.push(screen.clone());
                     _ = tokio::spawn(async move {
                         let data = request::load(&client, &screen, &separator, is_local).await;
-                        let _ = sender.send(Message::Loaded(screen, data));
+                        let _ = sender.send(Message::Loaded(
+                            screen,
+                            data.map_err(|failure| failure.message().to_owned()),
+                        ));
                     })
                 }
                 Effect::Change(change) => {

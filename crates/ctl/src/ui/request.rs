@@ -5,6 +5,7 @@ use super::screen::{Data, Screen};
 use crate::advice::plain;
 use crate::command::console::failure;
 use crate::command::exploration::tree;
+use crate::exit::Failure;
 use bytes::Bytes;
 use client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use client::pb::etcdserverpb::request_op::Request as Op;
@@ -29,7 +30,7 @@ pub async fn load(
     screen: &Screen,
     separator: &Bytes,
     serializable: bool,
-) -> Result<Data, String> {
+) -> Result<Data, Failure> {
     let result = match screen {
         Screen::Overview | Screen::Help => {
             let overview = client.overview(OverviewRequest::default()).await;
@@ -87,8 +88,8 @@ pub async fn load(
         }
     };
     result.map_err(|error| match error.is_unimplemented() {
-        true => failure(error).message.unwrap_or_default(),
-        false => plain(&error),
+        true => failure(error),
+        false => Failure::error(plain(&error)).because(error),
     })
 }
 

@@ -18,12 +18,17 @@ const UNAVAILABLE: i32 = 14;
 pub struct CallError {
     pub code: i32,
     pub message: String,
+    cause: Option<Box<client::Error>>,
 }
 
 impl CallError {
     pub fn new(code: i32, message: impl ToString) -> CallError {
         let message = message.to_string();
-        CallError { code, message }
+        CallError {
+            code,
+            message,
+            cause: None,
+        }
     }
 
     /// Returns the body of the response, or the last message of a stream.
@@ -34,7 +39,11 @@ impl CallError {
 
 impl From<CallError> for Failure {
     fn from(error: CallError) -> Failure {
-        Failure::error(error.message)
+        let failure = Failure::error(error.message);
+        match error.cause {
+            Some(cause) => failure.because(*cause),
+            None => failure,
+        }
     }
 }
 
@@ -46,7 +55,11 @@ impl From<client::Error> for CallError {
             client::Error::Unreachable(_) => UNAVAILABLE,
             _ => INTERNAL,
         };
-        CallError::new(code, crate::advice::plain(&error))
+        CallError {
+            code,
+            message: crate::advice::plain(&error),
+            cause: Some(Box::new(error)),
+        }
     }
 }
 

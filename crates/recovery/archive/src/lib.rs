@@ -70,6 +70,8 @@ pub use error::{Error, Result};
 pub use format::entry::{Entry, decode_entries};
 pub use format::key::Key;
 pub use format::names::{SegmentName, SnapshotName, Timeline};
+#[doc(hidden)]
+pub use format::seal::lacks_key;
 pub use format::seal::{Opener, Sealer};
 pub use format::snapshot::{KvHash, Snapshot, WriteDatabase};
 #[allow(deprecated, reason = "released paths")]

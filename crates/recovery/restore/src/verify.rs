@@ -27,6 +27,9 @@ pub struct Verified {
     pub problems: Vec<String>,
     /// Gaps in the log that a later base snapshot has closed.
     pub old_gaps: Vec<String>,
+    /// Whether one of the problems is that the operator must choose between timelines.
+    #[doc(hidden)]
+    pub needs_choice: bool,
 }
 
 /// Checks one timeline, or all.
@@ -84,12 +87,14 @@ fn check_names(catalog: &Catalog, usage: &Usage, request: &Request) -> Result<Ve
         hash: None,
         problems: Vec::new(),
         old_gaps: Vec::new(),
+        needs_choice: false,
     };
     let selected = select_used(catalog, usage, request);
     let newest = selected.as_ref().ok().copied();
     match selected {
         Err(error @ (Error::Choice { .. } | Error::Contested { .. })) => {
-            verified.problems.push(error.to_string())
+            verified.needs_choice = true;
+            verified.problems.push(error.to_string());
         }
         Err(error) => return Err(error),
         Ok(timeline) => {

@@ -126,19 +126,19 @@ impl Row {
     }
 }
 
-/// Returns the message for a failed check. `has_state` is whether it has found a state to restore.
-fn explain(problems: &[String], has_state: bool) -> String {
+/// Returns the message for a failed check. `needs_choice` is whether it has no state only until a timeline is chosen.
+fn explain(problems: &[String], needs_choice: bool) -> String {
     let (locked, others): (Vec<&str>, Vec<&str>) = problems
         .iter()
         .map(String::as_str)
-        .partition(|text| text.contains("--encryption-key-file"));
+        .partition(|text| archive::lacks_key(text));
     if let Some(first) = locked.first() {
         // Each object has this problem, and none of them is damaged for it.
         let listed = [&[*first], &others[..]].concat().join("\n- ");
         return format!("the backup cannot be checked without its key:\n- {listed}");
     }
     // A new base snapshot does not replace a choice.
-    let advice = match !has_state && others.iter().any(|text| text.contains("--timeline")) {
+    let advice = match needs_choice {
         true => "",
         false => "\nKeep the cluster running until it has uploaded a new base snapshot.",
     };
@@ -173,7 +173,7 @@ pub fn verify(flags: &Verify, engines: Engines) -> Result {
         }
     }
     let Some(newest) = verified.newest.filter(|_| problems.is_empty()) else {
-        return Err(Failure::error(explain(&problems, verified.newest.is_some())));
+        return Err(Failure::error(explain(&problems, verified.needs_choice)));
     };
     let (time, revision) = (time(newest.time_ms), newest.revision);
     let text = match verified.hash {

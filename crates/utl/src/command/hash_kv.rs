@@ -49,10 +49,8 @@ fn hash(path: &Path, revision: Revision, timeout: Duration, engines: Engines) ->
 fn to_failure(error: mvcc::Error) -> Failure {
     use model::Rejection::{Compacted, FutureRevision};
     match error {
-        mvcc::Error::Rejected(Compacted) => Failure::error("mvcc: required revision has been compacted"),
-        mvcc::Error::Rejected(FutureRevision) => {
-            Failure::error("mvcc: required revision is a future revision")
-        }
+        mvcc::Error::Rejected(Compacted) => Failure::error(Compacted.bare_message()),
+        mvcc::Error::Rejected(FutureRevision) => Failure::error(FutureRevision.bare_message()),
         error => Failure::error(error),
     }
 }

@@ -44,7 +44,7 @@ fn create_member(snapshot: &Path, flags: &NewMember, skip_hash_check: bool, time
         ("data-dir", &plan.target.data_dir.display().to_string()),
     ];
     log("info", "restoring snapshot", &fields);
-    let hash = HashCheck::start(snapshot, skip_hash_check)?;
+    let hash = HashCheck::start(snapshot, skip_hash_check, &Failure::error)?;
     let checked = open_checked(snapshot, timeout, BboltReader::check_before_restore).and_then(|database| {
         let (newest, _) = database.position().map_err(Failure::error)?;
         log_bump(newest.0, flags.bump_revision);
@@ -116,31 +116,38 @@ pub(crate) fn warn_of_old_passwords() {
     log("warn", message, &[]);
 }
 
-/// Opens the snapshot after checking its hash and its pages.
-pub(crate) fn open(path: &Path, skip_hash_check: bool, timeout: Duration) -> Result<BboltReader> {
-    HashCheck::start(path, skip_hash_check)?.finish(open_checked(
+/// Opens the snapshot after checking its hash and its pages. `explain` converts the errors of the hash.
+pub(crate) fn open(
+    path: &Path,
+    skip_hash_check: bool,
+    timeout: Duration,
+    explain: Explain<'_>,
+) -> Result<BboltReader> {
+    HashCheck::start(path, skip_hash_check, explain)?.finish(open_checked(
         path,
         timeout,
         BboltReader::check_with_progress,
     ))
 }
 
-/// Verifies the hash of a snapshot on another thread, because that can take as long as the restore.
-struct HashCheck(Option<JoinHandle<backup::Result<()>>>);
+type Explain<'a> = &'a dyn Fn(backup::Error) -> Failure;
 
-impl HashCheck {
-    fn start(path: &Path, is_skipped: bool) -> Result<HashCheck> {
+/// Verifies the hash of a snapshot on another thread, because that can take as long as the restore.
+struct HashCheck<'a>(Option<JoinHandle<backup::Result<()>>>, Explain<'a>);
+
+impl<'a> HashCheck<'a> {
+    fn start(path: &Path, is_skipped: bool, explain: Explain<'a>) -> Result<HashCheck<'a>> {
         if is_skipped {
-            return Ok(HashCheck(None));
+            return Ok(HashCheck(None, explain));
         }
         let mut file = File::open(path).map_err(|error| {
             let reason = ctl::go::io_error(&error);
             Failure::error(format!("open {}: {reason}", path.display()))
         })?;
-        backup::hashed_bytes(&file).map_err(Failure::error)?;
+        backup::hashed_bytes(&file).map_err(explain)?;
         let thread = std::thread::Builder::new().spawn(move || backup::verify_hash(&mut file));
         let thread = thread.map_err(|error| Failure::error(format!("cannot start a thread: {error}")))?;
-        Ok(HashCheck(Some(thread)))
+        Ok(HashCheck(Some(thread), explain))
     }
 
     /// Returns the result of other work on the snapshot, if the hash is right. A wrong hash explains any other error.
@@ -150,7 +157,7 @@ impl HashCheck {
             let verified = thread
                 .join()
                 .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-            verified.map_err(Failure::error)?;
+            verified.map_err(self.1)?;
         }
         result
     }

@@ -198,14 +198,14 @@ fn voters_digest(voters: &InitialCluster) -> u16 {
 }
 
 /// etcd's message suggests turning the check off, which is rarely the remedy.
-fn explain_missing_hash(path: &Path, failure: Failure) -> Failure {
-    match &failure.message {
-        Some(message) if message.contains("missing hash") => Failure::error(format!(
+fn explain_missing_hash(path: &Path, error: backup::Error) -> Failure {
+    match error {
+        backup::Error::NoHash => Failure::error(format!(
             "{} does not end with a hash, so it is truncated or not a snapshot. Only a file copied from etcd's data \
              directory needs --skip-hash-check",
             path.display()
         )),
-        _ => failure,
+        error => Failure::error(error),
     }
 }
 
@@ -230,10 +230,10 @@ impl State {
                     "checking the snapshot",
                     &[("path", &path.display().to_string())],
                 );
-                let opened = crate::command::restore::open(path, flags.skip_hash_check, machine.timeout);
-                State::Snapshot(Box::new(
-                    opened.map_err(|failure| explain_missing_hash(path, failure))?,
-                ))
+                let explain = |error| explain_missing_hash(path, error);
+                let opened =
+                    crate::command::restore::open(path, flags.skip_hash_check, machine.timeout, &explain);
+                State::Snapshot(Box::new(opened?))
             }
             Origin::Backup(source, request) => State::Backup(Box::new(source::replay_with(
                 source,

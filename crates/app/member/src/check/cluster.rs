@@ -31,17 +31,18 @@ pub fn check(config: &Config, report: &mut Report) -> anyhow::Result<()> {
         .values()
         .flatten()
     {
-        match runtime.block_on(preflight::run(config, url, &*connector)) {
+        let error = match runtime.block_on(preflight::run(config, url, &*connector)) {
             Ok(preflight) => return runtime.block_on(show(config, preflight, report)),
-            Err(error) if error.to_string().contains("certificate") => return Err(error).context("peer TLS"),
+            Err(error) => error,
+        };
+        match runtime.block_on(connect(&*connector, url)) {
+            Err(cause) if tls::is_certificate_error(&cause) => return Err(error).context("peer TLS"),
             // In TLS 1.3, a server rejects a certificate after the client has connected.
-            Err(error) if runtime.block_on(accepts_connections(&*connector, url)) => {
-                report.warn(format!(
-                    "{error}; the port is open, so check the scheme and --peer-cert-file"
-                ));
-            }
+            Ok(()) => report.warn(format!(
+                "{error}; the port is open, so check the scheme and --peer-cert-file"
+            )),
             // The voters may start later.
-            Err(error) => report.line(
+            Err(_) => report.line(
                 "note",
                 &format!("cannot compare the settings with the cluster: {error}"),
             ),
@@ -50,12 +51,12 @@ pub fn check(config: &Config, report: &mut Report) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn accepts_connections(connector: &dyn Connector, url: &str) -> bool {
-    let Ok(url) = url.parse() else { return false };
-    matches!(
-        tokio::time::timeout(CONNECT_TIMEOUT, connector.connect(url)).await,
-        Ok(Ok(_))
-    )
+/// Opens a connection, because the error of a request has only the text of the cause.
+async fn connect(connector: &dyn Connector, url: &str) -> std::io::Result<()> {
+    let url = url.parse().map_err(std::io::Error::other)?;
+    tokio::time::timeout(CONNECT_TIMEOUT, connector.connect(url))
+        .await?
+        .map(drop)
 }
 
 async fn show(config: &Config, preflight: Preflight, report: &mut Report) -> anyhow::Result<()> {

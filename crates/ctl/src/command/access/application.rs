@@ -123,7 +123,7 @@ pub(super) async fn grant_role(client: &Client, name: &str) -> Result {
         let word = shell::quote(name.as_bytes());
         Failure::error(format!(
             "{error}\nThe user was created, but may have no access yet. Finish with `user grant-role {word} {word}`."
-        ))
+        )).because(error)
     })?;
     let status = client.auth_status(AuthStatusRequest {}).await;
     if status.is_ok_and(|status| !status.enabled) {

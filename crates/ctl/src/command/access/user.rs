@@ -3,7 +3,7 @@
 use super::application::{self, Access};
 use crate::command::args::{none, single};
 use crate::context::{Context, ask_password};
-use crate::exit::{Failure, Result};
+use crate::exit::{Failure, Result, report};
 use crate::manual::Page;
 use crate::output::print_line;
 use crate::print::Report;
@@ -240,20 +240,22 @@ fn user_and_role(args: Vec<String>, usage: &str) -> Result<[String; 2]> {
 }
 
 /// Prompts for a password twice on the terminal, or reads a line from standard input.
-pub fn new_password(name: &str, interactive: bool) -> Result<String> {
+pub fn new_password(name: &str, interactive: bool) -> Result<String, report::Failure> {
     if !interactive {
         let mut line = String::new();
-        std::io::stdin().read_line(&mut line).map_err(Failure::io)?;
+        std::io::stdin()
+            .read_line(&mut line)
+            .map_err(report::Failure::io)?;
         return Ok(piped_password(&line).to_owned());
     }
     let password = ask_password(&format!("Password of {name}: "))?;
     if password.is_empty() {
-        return Err(Failure::arguments("empty password"));
+        return Err(report::Failure::arguments("empty password"));
     }
     let again = ask_password(&format!("Type password of {name} again for confirmation: "))?;
     match password == again {
         true => Ok(password),
-        false => Err(Failure::arguments("given passwords are different")),
+        false => Err(report::Failure::arguments("given passwords are different")),
     }
 }
 

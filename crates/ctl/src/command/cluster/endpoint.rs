@@ -14,10 +14,11 @@ use client::Client;
 use client::pb::etcdserverpb::{AlarmType, HashKvRequest, RangeRequest, StatusRequest, StatusResponse};
 use model::pb::quorate::console::v1::Finding;
 use model::pb::quorate::console::v1::finding::Kind;
+use model::sentences;
+use std::time::Duration;
 use tokio::time::Instant;
 
-/// Beginning of the error in the status of a member that takes writes beside another history.
-const SPLIT_BRAIN: &str = "split brain: ";
+const NO_COMMIT: &str = "failed to commit proposal: ";
 const COMPARE_HISTORIES: &str = "Compare both sides with `quorateutl split-brain show --data-dir DIR` on the member's machine.\n\
     See docs/split-brain.md#choose-a-side";
 
@@ -100,38 +101,67 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
 
 async fn health(context: &Context, endpoints: Vec<String>) -> Result {
     let checks = endpoints.into_iter().map(|endpoint| check(context, endpoint));
-    let (found, reached): (Vec<Health>, Vec<Option<Reached>>) =
+    let (checked, reached): (Vec<Checked>, Vec<Option<Reached>>) =
         futures::future::join_all(checks).await.into_iter().unzip();
+    let (found, problems): (Vec<Health>, Vec<Option<Problem>>) = checked.into_iter().unzip();
     context.print(Report::Health(&found))?;
-    let unhealthy = found.iter().filter(|health| !health.error.is_empty());
     if context.printer.format == Format::Simple {
-        for health in unhealthy.clone() {
-            let cause = if health.error.starts_with(SPLIT_BRAIN) {
-                ""
-            } else {
-                "failed to commit proposal: "
+        for (health, problem) in found.iter().zip(&problems) {
+            let cause = match problem {
+                None => continue,
+                Some(Problem::SplitBrain(report)) => report.clone(),
+                Some(Problem::Request(error) | Problem::Connection(error)) => {
+                    format!("{NO_COMMIT}{}", reason(error))
+                }
+                Some(Problem::Other(text)) => format!("{NO_COMMIT}{text}"),
             };
-            print_error!(
-                "{} is unhealthy: {cause}{}",
-                health.endpoint,
-                advice::without_transport_errors(&health.error)
-            );
+            print_error!("{} is unhealthy: {cause}", health.endpoint);
         }
     }
     warn_of_sides(reached.into_iter().flatten().collect()).await;
-    let Some(first) = unhealthy.clone().next() else {
-        return Ok(());
+    let problems = Vec::from_iter(problems.into_iter().flatten());
+    let advice = match problems.first() {
+        None => return Ok(()),
+        _ if problems
+            .iter()
+            .any(|problem| matches!(problem, Problem::SplitBrain(_))) =>
+        {
+            Some(COMPARE_HISTORIES)
+        }
+        Some(Problem::Request(error) | Problem::Connection(error)) => advice::find(context, error).await,
+        Some(_) => None,
     };
-    if unhealthy
-        .clone()
-        .any(|health| health.error.starts_with(SPLIT_BRAIN))
-    {
-        return Err(Failure::error(format!("unhealthy cluster\n{COMPARE_HISTORIES}")));
-    }
-    Err(Failure::error(match advice::find(context, &first.error).await {
-        Some(advice) => format!("unhealthy cluster\n{advice}"),
-        None => "unhealthy cluster".to_owned(),
-    }))
+    Err(Failure::error("unhealthy cluster").with_line(advice))
+}
+
+/// The reason why an endpoint is unhealthy.
+enum Problem {
+    Connection(client::Error),
+    Request(client::Error),
+    /// With the member's report.
+    SplitBrain(String),
+    Other(String),
+}
+
+/// An endpoint's line in the report, and the problem that it describes.
+type Checked = (Health, Option<Problem>);
+
+fn checked(endpoint: &str, took: Option<Duration>, problem: Option<Problem>) -> Checked {
+    let error = match &problem {
+        None => String::new(),
+        Some(Problem::Connection(error)) => reason(error),
+        Some(Problem::Request(error)) => error.to_string(),
+        Some(Problem::SplitBrain(text) | Problem::Other(text)) => text.clone(),
+    };
+    let endpoint = endpoint.to_owned();
+    (
+        Health {
+            endpoint,
+            took,
+            error,
+        },
+        problem,
+    )
 }
 
 /// Only warns, because the endpoints may belong to several clusters on purpose.
@@ -142,16 +172,17 @@ async fn warn_of_sides(reached: Vec<Reached>) {
 }
 
 /// Reads a key, which needs a quorum, and lists alarms.
-async fn check(context: &Context, endpoint: String) -> (Health, Option<Reached>) {
-    let unhealthy = |error| Health {
-        endpoint: endpoint.clone(),
-        took: None,
-        error,
-    };
+async fn check(context: &Context, endpoint: String) -> (Checked, Option<Reached>) {
+    let unreached = |problem| (checked(&endpoint, None, Some(problem)), None);
     let client = match context.client_at(&endpoint, Purpose::Any).await {
         Ok(Ok(client)) => client,
-        Ok(Err(error)) => return (unhealthy(reason(&error)), None),
-        Err(failure) => return (unhealthy(failure.message.unwrap_or_default()), None),
+        Ok(Err(error)) => return unreached(Problem::Connection(error)),
+        Err(failure) => {
+            return unreached(match failure.request_error() {
+                Some(error) => Problem::Request(error.clone()),
+                None => Problem::Other(failure.message().to_owned()),
+            });
+        }
     };
     let begin = Instant::now();
     let request = RangeRequest {
@@ -161,17 +192,18 @@ async fn check(context: &Context, endpoint: String) -> (Health, Option<Reached>)
     let response = client.range(request).await;
     let took = Some(begin.elapsed());
     let mut status = StatusResponse::default();
-    let stall = own_problems(&client, &endpoint).await;
-    let error = match response {
+    let findings = findings(&client).await;
+    let stall = own_problems(&findings, &endpoint);
+    let problem = match response {
         // A permission error comes after the quorum has agreed, so the member is healthy.
-        Err(error) if !error.is(model::Rejection::PermissionDenied) => error.to_string(),
-        _ if !stall.is_empty() => stall,
+        Err(error) if !error.is(model::Rejection::PermissionDenied) => Some(Problem::Request(error)),
+        _ if !stall.is_empty() => Some(Problem::Other(stall)),
         _ => match alarm::list(&client).await {
-            Err(_) => "Unable to fetch the alarm list".to_owned(),
+            Err(_) => Some(Problem::Other("Unable to fetch the alarm list".to_owned())),
             Ok(response) if response.alarms.is_empty() => {
                 // A user who may not read the status still gets the other checks.
                 status = client.status(StatusRequest {}).await.unwrap_or_default();
-                split_brain(&status.errors, &endpoint)
+                split_brain(&findings, &status.errors, &endpoint).map(Problem::SplitBrain)
             }
             Ok(response) => {
                 let name = |alarm: &client::pb::etcdserverpb::AlarmMember| match alarm.alarm() {
@@ -180,17 +212,12 @@ async fn check(context: &Context, endpoint: String) -> (Health, Option<Reached>)
                     AlarmType::None => "UNKNOWN ",
                 };
                 let names: String = response.alarms.iter().map(name).collect();
-                format!("Active Alarm(s): {names}")
+                Some(Problem::Other(format!("Active Alarm(s): {names}")))
             }
         },
     };
-    let health = Health {
-        endpoint: endpoint.clone(),
-        took,
-        error,
-    };
     (
-        health,
+        checked(&endpoint, took, problem),
         Some(Reached {
             endpoint,
             client,
@@ -201,7 +228,7 @@ async fn check(context: &Context, endpoint: String) -> (Health, Option<Reached>)
 
 /// etcd has no such list, and a member that does not respond fails the other checks.
 async fn findings(client: &Client) -> Vec<Finding> {
-    const PATIENCE: std::time::Duration = std::time::Duration::from_secs(1);
+    const PATIENCE: Duration = Duration::from_secs(1);
     let found = tokio::time::timeout(PATIENCE, client.findings()).await;
     found.into_iter().flatten().flatten().collect()
 }
@@ -216,9 +243,9 @@ async fn warn_of_settings(member: &Reached) {
 }
 
 /// Returns the member's report of a hung disk, or an empty text. Prints its other problems as warnings.
-async fn own_problems(client: &Client, endpoint: &str) -> String {
+fn own_problems(findings: &[Finding], endpoint: &str) -> String {
     let mut stall = String::new();
-    for finding in findings(client).await {
+    for finding in findings {
         let detail = crate::print::console::printable(finding.detail.as_bytes());
         match finding.kind() {
             Kind::StalledLog => stall = detail,
@@ -230,18 +257,26 @@ async fn own_problems(client: &Client, endpoint: &str) -> String {
     stall
 }
 
-/// Returns the member's report of a split brain, or an empty text. Another history that takes no writes is only a warning,
-/// because liveness probes run this command.
-fn split_brain(errors: &[String], endpoint: &str) -> String {
-    let report = errors.iter().find(|error| error.contains("another history"));
-    let report = report.map_or_else(String::new, |report| {
-        crate::print::console::printable(report.as_bytes())
-    });
-    if report.is_empty() || report.starts_with(SPLIT_BRAIN) {
-        return report;
+/// Returns the member's report of a split brain. Another history that takes no writes is only a warning, because liveness
+/// probes run this command. `errors` are those of the status, for members that send no findings.
+fn split_brain(findings: &[Finding], errors: &[String], endpoint: &str) -> Option<String> {
+    let typed = findings
+        .iter()
+        .find(|finding| matches!(finding.kind(), Kind::SplitBrain | Kind::DivergedPeer));
+    let (report, is_split_brain) = match typed {
+        Some(finding) => (&finding.detail, finding.kind() == Kind::SplitBrain),
+        None => {
+            let error = errors
+                .iter()
+                .find(|error| sentences::reports_other_history(error))?;
+            (error, sentences::reports_split_brain(error))
+        }
+    };
+    let report = crate::print::console::printable(report.as_bytes());
+    if !is_split_brain {
+        print_error!("Warning: {endpoint} reports that {report}");
     }
-    print_error!("Warning: {endpoint} reports that {report}");
-    String::new()
+    is_split_brain.then_some(report)
 }
 
 /// Returns the status of one endpoint, and the connection to it. The inner error concerns only this endpoint.
@@ -326,4 +361,25 @@ async fn hash_kv(context: &Context, endpoints: Vec<String>, revision: i64) -> Re
     }
     context.print(Report::HashKv(&found))?;
     failure
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_split_brain_is_recognized_by_its_kind_in_any_words() {
+        let report = |kind: Kind| split_brain(&[kind.found("two sides")], &[], "a");
+        assert_eq!(report(Kind::SplitBrain).as_deref(), Some("two sides"));
+        assert_eq!(report(Kind::DivergedPeer), None);
+    }
+
+    #[test]
+    fn a_problem_of_the_backup_does_not_hide_a_split_brain() {
+        let errors = [
+            "another history was written to it".to_owned(),
+            sentences::other_history("b", true),
+        ];
+        assert_eq!(split_brain(&[], &errors, "a").as_ref(), Some(&errors[1]));
+    }
 }

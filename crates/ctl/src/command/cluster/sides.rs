@@ -46,7 +46,7 @@ pub(super) async fn warning_for_endpoints(context: &Context) -> Option<String> {
 pub(super) async fn warning(mut reached: Vec<Reached>) -> Option<String> {
     // Sides that have met report that themselves, and have another procedure.
     let mut errors = reached.iter().flat_map(|member| &member.status.errors);
-    if errors.any(|error| error.contains("another history")) {
+    if errors.any(|error| model::sentences::reports_other_history(error)) {
         return None;
     }
     reached.retain(|member| member.status.leader != 0);

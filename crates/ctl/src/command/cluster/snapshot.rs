@@ -48,13 +48,13 @@ pub async fn run(context: &Context, Command::Save { args }: Command) -> Result {
         false => saving.await,
         true => tokio::time::timeout(context.timeout, saving)
             .await
-            .unwrap_or(Err("context deadline exceeded".to_owned())),
+            .unwrap_or(Err(client::Error::Timeout.into())),
     };
     if saved.is_err() {
         // Best effort: the file may not exist.
         _ = std::fs::remove_file(&part);
     }
-    let version = saved.map_err(Failure::interrupted)?;
+    let version = saved.map_err(Failure::into_interrupted)?;
     print_line(format!("Snapshot saved at {path}"))?;
     match &*version {
         "" => Ok(()),
@@ -63,12 +63,9 @@ pub async fn run(context: &Context, Command::Save { args }: Command) -> Result {
 }
 
 /// Receives the snapshot into a file beside the target and renames it once it is complete and on disk.
-async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Result<String, String> {
-    let text = |error: io::Error| error.to_string();
-    let client = context
-        .client_of(endpoint)
-        .await
-        .map_err(|failure| failure.message.unwrap_or_default())?;
+async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Result<String> {
+    let failed = |error: io::Error| Failure::io(error);
+    let client = context.client_of(endpoint).await?;
     // A file that was left there would keep its mode and its readers.
     _ = std::fs::remove_file(part);
     let mut file = OpenOptions::new()
@@ -76,13 +73,18 @@ async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Resu
         .create_new(true)
         .mode(0o600)
         .open(part)
-        .map_err(|error| format!("could not open {part} (open {part}: {})", io_error(&error)))?;
+        .map_err(|error| {
+            Failure::io(format!(
+                "could not open {part} (open {part}: {})",
+                io_error(&error)
+            ))
+        })?;
     log("info", "created temporary db file", &[("path", part)]);
     let begin = Instant::now();
     let client = client.with_timeout(None);
     let preparing = |elapsed: Duration| format!("The member prepares the snapshot: {} s", elapsed.as_secs());
     let stream = progress::during(client.snapshot_with_warning(), preparing).await;
-    let (mut stream, warning) = stream.map_err(|error| error.to_string())?;
+    let (mut stream, warning) = stream?;
     if let Some(warning) = warning {
         log("warn", &warning, &[("endpoint", endpoint)]);
     }
@@ -93,30 +95,30 @@ async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Resu
     let receive = async {
         let mut syncs = Syncs::default();
         while let Some(piece) = stream.next().await {
-            let piece = piece.map_err(|status| client::Error::from(status).to_string())?;
+            let piece = piece.map_err(client::Error::from)?;
             if version.is_empty() {
                 version = piece.version;
             }
-            file.write_all(&piece.blob).map_err(text)?;
-            syncs.add(&file, piece.blob.len()).await.map_err(text)?;
+            file.write_all(&piece.blob).map_err(failed)?;
+            syncs.add(&file, piece.blob.len()).await.map_err(failed)?;
             let size = sizes.get().0 + piece.blob.len() as u64;
             sizes.set((size, size.saturating_add(piece.remaining_bytes)));
         }
-        syncs.wait().await.map_err(text)
+        syncs.wait().await.map_err(failed)
     };
     let line = |elapsed: Duration| match sizes.get() {
         (0, _) => preparing(elapsed),
         (size, total) => progress::transfer(size, total),
     };
     let received = progress::during(receive, line).await;
-    received.map_err(|error| format!("could not write snapshot: {error}"))?;
+    received.map_err(|failure| failure.map_message(|error| format!("could not write snapshot: {error}")))?;
     let (size, _) = sizes.get();
     if size % SECTOR_LEN != CHECKSUM_LEN {
-        return Err(format!("sha256 checksum not found [bytes: {size}]"));
+        return Err(Failure::io(format!("sha256 checksum not found [bytes: {size}]")));
     }
     crate::inherit_access(Path::new(path), &file);
     file.sync_all()
-        .map_err(|error| format!("could not fsync snapshot: {error}"))?;
+        .map_err(|error| Failure::io(format!("could not fsync snapshot: {error}")))?;
     drop(file);
     let took = format_duration(begin.elapsed());
     log(
@@ -129,9 +131,10 @@ async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Resu
             ("etcd-version", &version),
         ],
     );
-    std::fs::rename(part, path).map_err(|error| format!("could not rename {part} to {path} ({error})"))?;
+    std::fs::rename(part, path)
+        .map_err(|error| Failure::io(format!("could not rename {part} to {path} ({error})")))?;
     // The rename is durable only after an fsync of the directory.
-    support::fs::sync_parent(Path::new(path)).map_err(text)?;
+    support::fs::sync_parent(Path::new(path)).map_err(failed)?;
     log("info", "saved", &[("path", path)]);
     Ok(version)
 }

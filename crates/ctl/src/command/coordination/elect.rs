@@ -65,7 +65,7 @@ async fn observe(context: &Context, name: &str) -> Result {
     let mut observer = Observer::new(&client, name);
     loop {
         let (header, kv) = tokio::select! {
-            next = observer.next() => next.map_err(|error| Failure::error(format!("elect: observer lost ({error})")))?,
+            next = observer.next() => next.map_err(|error| Failure::error(format!("elect: observer lost ({error})")).because(error))?,
             signal = interrupted() => return signal,
         };
         let response = RangeResponse {

@@ -64,8 +64,6 @@ pub const PAGES: &[Page] = &[
     },
 ];
 
-const NOT_FOUND: &str = "etcdserver: requested lease not found";
-
 #[derive(Subcommand, Debug)]
 pub enum Command {
     /// Grant a lease
@@ -107,8 +105,8 @@ pub async fn run(context: &Context, command: Command) -> Result {
             })?;
             let request = LeaseGrantRequest { ttl, id: 0 };
             let response = context.client().await?.lease_grant(request).await;
-            let response =
-                response.map_err(|error| Failure::error(format!("failed to grant lease ({error})")))?;
+            let response = response
+                .map_err(|error| Failure::error(format!("failed to grant lease ({error})")).because(error))?;
             context.print(Report::Grant(&response))
         }
         Command::Revoke { args } => {
@@ -118,8 +116,9 @@ pub async fn run(context: &Context, command: Command) -> Result {
                 .await?
                 .lease_revoke(LeaseRevokeRequest { id })
                 .await;
-            let response =
-                response.map_err(|error| Failure::error(format!("failed to revoke lease ({error})")))?;
+            let response = response.map_err(|error| {
+                Failure::error(format!("failed to revoke lease ({error})")).because(error)
+            })?;
             context.print(Report::Revoke(id, &response))
         }
         Command::Timetolive { args, keys } => {
@@ -132,7 +131,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
             let response = client
                 .lease_time_to_live(request)
                 .await
-                .map_err(Failure::connection)?;
+                .map_err(Failure::of_connection)?;
             context.print(Report::TimeToLive(&response, keys))
         }
         Command::List { .. } => {
@@ -140,7 +139,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
             let response = client
                 .lease_leases(LeaseLeasesRequest {})
                 .await
-                .map_err(Failure::connection)?;
+                .map_err(Failure::of_connection)?;
             context.print(Report::Leases(&response))
         }
         Command::KeepAlive { args, once } => {
@@ -198,15 +197,15 @@ async fn connect(context: &Context) -> Result<client::Client> {
 async fn keep_alive(context: &Context, id: i64, once: bool) -> Result {
     let client = connect(context).await?;
     if once {
-        let response = client.keep_alive_once(id).await.map_err(Failure::connection)?;
+        let response = client.keep_alive_once(id).await.map_err(Failure::of_connection)?;
         if response.ttl <= 0 {
-            return Err(Failure::connection(NOT_FOUND));
+            return Err(Failure::connection(model::Rejection::LeaseNotFound));
         }
         return context.print(Report::KeepAlive(&response));
     }
     let mut renewals = client.keep_alive(id);
     let mut was_renewed = false;
-    while let Some(response) = renewals.next().await.map_err(Failure::connection)? {
+    while let Some(response) = renewals.next().await.map_err(Failure::of_connection)? {
         was_renewed = true;
         context.print(Report::KeepAlive(&response))?;
     }
@@ -216,7 +215,7 @@ async fn keep_alive(context: &Context, id: i64, once: bool) -> Result {
     // As in etcdctl, the end of a lease that existed is the normal end of the command.
     match was_renewed {
         true => Ok(()),
-        false => Err(Failure::connection(NOT_FOUND)),
+        false => Err(Failure::connection(model::Rejection::LeaseNotFound)),
     }
 }
 

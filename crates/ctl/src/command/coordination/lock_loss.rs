@@ -72,7 +72,7 @@ fn describe(error: &client::Error) -> String {
     } else {
         advice::of_endpoint(error)
     };
-    let error = advice::without_transport_errors(&error.to_string());
+    let error = advice::short(error);
     let advice = advice.map(|advice| format!("\n{advice}")).unwrap_or_default();
     format!("The lease could not be renewed: {error}{advice}")
 }

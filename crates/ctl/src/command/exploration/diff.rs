@@ -63,7 +63,11 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         }
     }
     console::print(context, "DiffResponse", &whole, || {
-        whole.changes.iter().map(difference).collect()
+        whole
+            .changes
+            .iter()
+            .map(|change| Ok(difference(change)?))
+            .collect()
     })?;
     console::note(whole.restricted, !whole.cursor.is_empty());
     Ok(())

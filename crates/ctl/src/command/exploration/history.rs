@@ -130,7 +130,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             let times = if has_times { &whole.times[..] } else { &[] };
             let text = |(position, change): (usize, &Change)| match &authors {
                 Some(response) => attributed_change(change, response.authors.get(position), times),
-                None => timed_change(change, times),
+                None => Ok(timed_change(change, times)?),
             };
             whole.changes.iter().enumerate().map(text).collect()
         })?,

@@ -97,7 +97,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let highlight = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     console::print(context, "SearchResponse", &whole, || {
         let lines = whole.matches.iter().map(|found| search_match(found, highlight));
-        crate::output::write_styled(lines.collect::<Result<String>>()?.as_bytes())?;
+        crate::output::write_styled(lines.collect::<Result<String, _>>()?.as_bytes())?;
         Ok(String::new())
     })?;
     console::note(whole.restricted, !whole.cursor.is_empty());

@@ -2,7 +2,7 @@
 
 use super::{delete, get, put};
 use crate::context::Context;
-use crate::exit::{Failure, Result};
+use crate::exit::report::{Failure, Result};
 use crate::go::{quote, scan_quoted, unquote};
 use crate::manual::Page;
 use crate::output::print_line;
@@ -36,11 +36,11 @@ pub struct Flags {
     interactive: bool,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub async fn run(context: &Context, flags: Flags) -> crate::exit::Result {
     crate::command::args::none(&flags.args, "txn command does not accept argument")?;
     let client = context.client_without_timeout().await?;
     let prompt = |text: &str| match flags.interactive {
-        true => print_line(text),
+        true => Ok(print_line(text)?),
         false => Ok(()),
     };
     let request = read_request(&mut std::io::stdin().lock(), flags.interactive, prompt)?;

@@ -295,7 +295,7 @@ fn start(
     let target = resolve(flags.sources(separated, env))?;
     match flags.request(&target) {
         Ok(request) => Ok(Ok((client.watch(request), target.command))),
-        Err(failure) => Ok(Err(failure.message.unwrap_or_default())),
+        Err(failure) => Ok(Err(failure.message().to_owned())),
     }
 }
 

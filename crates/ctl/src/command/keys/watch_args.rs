@@ -1,6 +1,6 @@
 //! Key, range and command of `watch`, from arguments, the separator `--` and environment variables.
 
-use crate::exit::{Failure, Result};
+use crate::exit::report::{Failure, Result};
 use std::ffi::OsString;
 
 /// Arguments by their source.

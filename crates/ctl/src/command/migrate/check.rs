@@ -122,10 +122,10 @@ fn check(cluster: &ClusterState) -> Vec<(Outcome, String)> {
 pub fn compare(cluster: &ClusterState) -> (Outcome, String) {
     let hashes = &cluster.hashes;
     let advice = match &cluster.hash_error {
-        Some(error) if error.contains("permission denied") => {
+        Some(error) if error.is(model::Rejection::PermissionDenied) => {
             "log in as a user with the role root".to_owned()
         }
-        Some(error) => format!("try again ({error})"),
+        Some(error) => format!("try again ({})", crate::advice::reason(error)),
         None => "try again".to_owned(),
     };
     let Some(first) = hashes.first() else {
@@ -202,11 +202,14 @@ mod tests {
     fn a_missing_hash_is_reported_with_its_cause() {
         let mut cluster = cluster(&["3.7.1"; 3]);
         cluster.hashes.pop();
-        cluster.hash_error = Some("timed out".into());
+        cluster.hash_error = Some(client::Error::Timeout);
         assert_eq!(worst(&cluster), "risky");
-        assert!(compare(&cluster).1.contains("timed out"));
+        assert!(compare(&cluster).1.contains("deadline exceeded"));
         cluster.hashes.clear();
-        cluster.hash_error = Some("etcdserver: permission denied".into());
+        cluster.hash_error = Some(client::Error::Rejected {
+            code: 7.into(),
+            message: "etcdserver: permission denied".into(),
+        });
         assert_eq!(worst(&cluster), "blocked");
         assert!(compare(&cluster).1.contains("role root"));
     }

@@ -58,7 +58,7 @@ struct ClusterState {
     /// Hashes of the members at the same revision. A member may have compacted it meanwhile.
     hashes: Vec<HashKvResponse>,
     /// The reason why a member has returned no hash.
-    hash_error: Option<String>,
+    hash_error: Option<client::Error>,
     alarms: Vec<AlarmMember>,
     /// One for each member: its program and version, such as `quorate/0.1.0`. `None` for etcd.
     programs: Vec<Option<String>>,
@@ -113,7 +113,7 @@ async fn observe(context: &Context) -> Result<ClusterState> {
     for client in clients {
         match client.hash_kv(HashKvRequest { revision }).await {
             Ok(hash) => cluster.hashes.push(hash),
-            Err(error) => cluster.hash_error = Some(reason(&error)),
+            Err(error) => cluster.hash_error = Some(error),
         }
     }
     Ok(cluster)

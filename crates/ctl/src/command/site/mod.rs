@@ -84,6 +84,11 @@ fn reason(error: &client::Error, member: &str) -> String {
     }
 }
 
+/// Returns the failure of a request to `member`, with the words of [`reason`].
+fn failure(error: client::Error, member: &str) -> Failure {
+    Failure::error(reason(&error, member)).because(error)
+}
+
 /// Returns the status of a member from the first of its client URLs at which it responds, or the reason why there is none.
 async fn status_of(context: &Context, member: &Member) -> std::result::Result<StatusResponse, String> {
     let asked = member.client_urls.iter().map(|url| {
@@ -123,6 +128,7 @@ async fn state_at(context: &Context, endpoint: &str) -> Result<(Client, StateRes
         let advice = "It may have the newest data. If it is lost, leave it out of --endpoints.";
         let reason = reason(&error, "it");
         Failure::error(format!("cannot get the state of {endpoint}: {reason}"))
+            .because(error)
             .with_line(is_silent.then_some(advice))
     };
     let client = context

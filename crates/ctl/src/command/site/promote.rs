@@ -4,7 +4,7 @@
 //! A replica that was left out, or whose log is ahead, stops like an old voter. A member that the command cannot reach
 //! may still be serving other clients.
 
-use super::{name, names, old_site, reason, state_at, switch, writes};
+use super::{name, names, old_site, state_at, switch, writes};
 use crate::context::{Context, revision};
 use crate::exit::{Failure, Result};
 use crate::output::print_line;
@@ -22,9 +22,6 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// Time in which a replica that was left out must respond, or counts as lost.
 const LEFT_OUT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Part of the message with which all versions refuse to keep a voter.
-const CANNOT_FOLLOW: &str = "is not another learner";
 
 /// A member of the standby.
 struct Standby<'a> {
@@ -79,17 +76,14 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
             site[1..].iter().map(|named| named.id).filter(is_listed).collect(),
             true,
         );
-        match newest
-            .client
-            .promote_site(trial.clone())
-            .await
-            .map_err(|error| reason(&error, newest.endpoint))
-        {
+        match newest.client.promote_site(trial.clone()).await {
             Ok(_) => request.replicas = trial.replicas,
-            Err(reason) if reason.contains(CANNOT_FOLLOW) => {
-                print_error!("Warning: {reason}, so it cannot be kept.")
+            Err(client::Error::Rejected { message, .. })
+                if model::sentences::reports_cannot_follow(&message) =>
+            {
+                print_error!("Warning: {message}, so it cannot be kept.")
             }
-            Err(reason) => return Err(Failure::error(reason)),
+            Err(error) => return Err(super::failure(error, newest.endpoint)),
         }
     }
     let response = newest
@@ -102,7 +96,7 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
             } else {
                 ""
             };
-            Failure::error(format!("{}{advice}", reason(&error, newest.endpoint)))
+            super::failure(error, newest.endpoint).map_message(|reason| reason + advice)
         })?;
     report(newest, &request, &response)?;
     if dry_run {
@@ -122,9 +116,9 @@ async fn confirm_writes(context: &Context, client: &Client, leader: &Standby<'_>
             .map(|member| member.id),
     );
     match writes::obstacle(context, client, &members, &voters).await {
-        Some(reason) => Err(Failure::error(format!(
-            "the site is promoted, but writes fail: {reason}"
-        ))),
+        Some(failure) => {
+            Err(failure.map_message(|reason| format!("the site is promoted, but writes fail: {reason}")))
+        }
         None => print_line(format!("{} accepts writes.", name(&members, leader.id))),
     }
 }
@@ -206,7 +200,7 @@ async fn hold(site: &[Standby<'_>]) -> Result {
     request.hold = true;
     let held = futures::future::join_all(site.iter().map(|it| it.client.promote_site(request.clone()))).await;
     for (member, result) in site.iter().zip(held) {
-        result.map_err(|error| Failure::error(reason(&error, member.endpoint)))?;
+        result.map_err(|error| super::failure(error, member.endpoint))?;
     }
     Ok(())
 }

@@ -51,14 +51,15 @@ pub async fn run(context: &Context, args: &[String], dry_run: bool) -> Result {
                       goes back.";
         complete(context, &client, &members, (&voters, advice)).await?;
         return match writes::obstacle(context, &client, &members, &voters).await {
-            Some(reason) => Err(Failure::error(format!(
-                "the switch is complete, but writes fail: {reason}"
-            ))),
+            Some(failure) => {
+                Err(failure
+                    .map_message(|reason| format!("the switch is complete, but writes fail: {reason}")))
+            }
             None => Ok(()),
         };
     }
     let steps = step(context, &client, &members, (&voters, true)).await;
-    let steps = steps.map_err(|error| Failure::error(reason(&error, "the leader")))?;
+    let steps = steps.map_err(|error| super::failure(error, "the leader"))?;
     for step in &steps {
         print_line(format!("Would {}.", describe(&members, step).0))?;
     }

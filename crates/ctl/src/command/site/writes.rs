@@ -3,6 +3,7 @@
 use super::status_of;
 use crate::advice::plain;
 use crate::context::Context;
+use crate::exit::Failure;
 use client::Client;
 use client::pb::etcdserverpb::{AlarmRequest, Member};
 
@@ -12,25 +13,24 @@ pub(super) async fn obstacle(
     client: &Client,
     members: &[Member],
     voters: &[u64],
-) -> Option<String> {
+) -> Option<Failure> {
     // The request is committed and applied like a write.
     match client
         .alarm(AlarmRequest::default())
         .await
         .map(|listed| listed.alarms.into_iter().next())
     {
-        Err(error) => Some(plain(&error)),
-        Ok(Some(alarm)) => Some(format!(
+        Err(error) => Some(Failure::error(plain(&error)).because(error)),
+        Ok(Some(alarm)) => Some(Failure::error(format!(
             "the alarm {} is active. Remove its cause, and run `alarm disarm`",
             alarm.alarm().as_str_name()
-        )),
-        Ok(None) => {
-            exceeded_quota(
-                context,
-                members.iter().filter(|member| voters.contains(&member.id)),
-            )
-            .await
-        }
+        ))),
+        Ok(None) => exceeded_quota(
+            context,
+            members.iter().filter(|member| voters.contains(&member.id)),
+        )
+        .await
+        .map(Failure::error),
     }
 }
 
@@ -40,7 +40,11 @@ pub(super) async fn warn_of_obstacles(context: &Context, members: &[Member], vot
     let mut reasons = Vec::from_iter(exceeded_quota(context, voters.clone()).await);
     if let Some(voter) = voters.next() {
         let errors = status_of(context, voter).await.unwrap_or_default().errors;
-        reasons.extend(errors.into_iter().filter(|error| error.contains("alarm:")));
+        reasons.extend(
+            errors
+                .into_iter()
+                .filter(|error| model::sentences::reported_alarm(error).is_some()),
+        );
     }
     for reason in reasons {
         print_error!("Warning: the new voters will reject writes: {}.", reason.trim());

@@ -1,7 +1,7 @@
 //! The steps of a rollback or an import: preview, confirmation, writes, and the command that undoes them.
 
-use super::session::{Session, failure, keys, rollback_command};
-use crate::exit::{Failure, Result};
+use super::session::{Session, failure, keys, rollback_command_with};
+use crate::exit::{Cause, Failure, Result};
 use crate::go;
 use crate::output::print_line;
 use crate::print::console::value_difference;
@@ -188,9 +188,11 @@ impl Review<'_> {
         let plan =
             Plan::new(wanted, &self.scope, &mut session.cluster.clone(), &mut report).map_err(failure)?;
         if !self.flags.exact_prefix {
-            neighbours
-                .check()
-                .map_err(|slip| Failure::error(slip).with_line(Some(UNCHANGED)))?;
+            neighbours.check().map_err(|doubt| {
+                Failure::error(doubt)
+                    .because(Cause::DoubtfulPrefix)
+                    .with_line(Some(UNCHANGED))
+            })?;
         }
         printed.map(|()| plan)
     }
@@ -341,11 +343,7 @@ impl Review<'_> {
                     neighbours.add(&kv.key, true);
                 }
             }
-            let command = rollback_command(&session.program, &prefix, revision);
-            match neighbours.check() {
-                Ok(()) => command,
-                Err(_) => command.replacen(" --to-revision ", " --exact-prefix --to-revision ", 1),
-            }
+            rollback_command_with(&session.program, &prefix, revision, neighbours.check().is_err())
         };
         plan.undo_prefixes(&self.prefix)
             .into_iter()

@@ -4,7 +4,7 @@ use super::review::{Review, ReviewFlags};
 use super::session::{self, Session, failure, history_failure};
 use super::{revisions, time};
 use crate::context::Context;
-use crate::exit::{Failure, Result};
+use crate::exit::{Cause, Failure, Result};
 use crate::manual::Page;
 use crate::progress::Counter;
 use crate::shell;
@@ -89,10 +89,10 @@ fn roll_back(session: &mut Session, flags: &ReviewFlags, prefix: Bytes, revision
     };
     let is_done = review.run(session, &mut old.iter());
     // Importing the saved keys would make the very changes that were refused.
-    let is_slip = is_done
+    let is_refused = is_done
         .as_ref()
-        .is_err_and(|failure| failure.message.iter().any(|text| text.contains("--exact-prefix")));
-    if is_done != Ok(true) && !is_slip {
+        .is_err_and(|failure| matches!(failure.cause(), Some(Cause::DoubtfulPrefix)));
+    if !matches!(is_done, Ok(true)) && !is_refused {
         match keep(&old, &review.prefix, revision) {
             Ok(path) => print_error!(
                 "The old keys are saved in case revision {revision} gets compacted. Delete the file, or apply it with:\n  \

@@ -38,9 +38,11 @@ impl Session {
             cluster: BlockingClient::new(context.bulk_client().await?, tokio::runtime::Handle::current()),
             program: context.program.clone(),
         };
-        tokio::task::spawn_blocking(move || work(&mut session))
-            .await
-            .map_err(Failure::error)?
+        tokio::task::spawn_blocking(move || {
+            work(&mut session).map_err(|failure| session.cluster.add_cause(failure))
+        })
+        .await
+        .map_err(Failure::error)?
     }
 
     /// Returns the cluster's current revision.
@@ -91,13 +93,22 @@ pub(super) fn prefix(args: &[OsString], all: bool) -> Result<Bytes> {
 
 /// Returns the command that returns a prefix to a revision.
 pub(super) fn rollback_command(program: &str, prefix: &[u8], revision: i64) -> String {
+    rollback_command_with(program, prefix, revision, false)
+}
+
+/// Like [`rollback_command`]. With `is_exact`, the command accepts a prefix that also selects neighbouring keys.
+pub(super) fn rollback_command_with(program: &str, prefix: &[u8], revision: i64, is_exact: bool) -> String {
+    let flags = format!(
+        "{}--to-revision {revision}",
+        if is_exact { "--exact-prefix " } else { "" }
+    );
     // An argument cannot contain a zero byte.
     let prefix = prefix.split(|byte| *byte == 0).next().unwrap_or_default();
     let word = shell::quote(prefix);
     match prefix {
-        [] => format!("{program} rollback --all --to-revision {revision}"),
-        [b'-', ..] => format!("{program} rollback --to-revision {revision} -- {word}"),
-        _ => format!("{program} rollback {word} --to-revision {revision}"),
+        [] => format!("{program} rollback --all {flags}"),
+        [b'-', ..] => format!("{program} rollback {flags} -- {word}"),
+        _ => format!("{program} rollback {word} {flags}"),
     }
 }
 

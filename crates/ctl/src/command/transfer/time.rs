@@ -137,11 +137,9 @@ impl History<'_> {
             samples_after_ms: i64::MAX,
         };
         let overview = self.client.overview(request).await?;
-        let compacted = self.compacted.to_string();
-        let is_last_compaction = |event: &&ClusterEvent| {
-            event.kind() == Kind::Compaction
-                && event.description.split([' ', '.']).any(|word| word == compacted)
-        };
+        let compacted = model::sentences::compaction(self.compacted);
+        let is_last_compaction =
+            |event: &&ClusterEvent| event.kind() == Kind::Compaction && event.description == compacted;
         let compaction = overview.events.iter().rfind(is_last_compaction);
         if before.is_none() && compaction.is_some_and(|event| event.time_ms <= time_ms) {
             return Ok(true);

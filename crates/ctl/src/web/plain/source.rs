@@ -268,6 +268,6 @@ impl Leases for RemoteLeases {
 }
 
 fn failure(error: client::Error) -> QueryError {
-    let CallError { code, message } = error.into();
+    let CallError { code, message, .. } = error.into();
     QueryError::Remote { code, message }
 }

@@ -266,6 +266,14 @@ pub(crate) enum Unreadable {
     Format(char),
 }
 
+/// Returns whether the reason why an object cannot be read is that its key was not given.
+pub fn lacks_key(reason: &str) -> bool {
+    // `Error::Object` has only a text.
+    [Unreadable::NoKey, Unreadable::OtherKey]
+        .iter()
+        .any(|known| reason.contains(&known.to_string()))
+}
+
 impl From<Unreadable> for io::Error {
     fn from(reason: Unreadable) -> io::Error {
         io::Error::new(ErrorKind::InvalidData, reason)
@@ -364,7 +372,7 @@ mod tests {
         let object = sealed(b"secret", Some(&key("a")));
         assert!(!object.windows(6).any(|window| window == b"secret"));
         let error = |keys: &[Key]| opened(&object, "name", keys).unwrap_err().to_string();
-        assert!(error(&[]).contains("give --encryption-key-file"));
+        assert!(error(&[]).contains("give --encryption-key-file") && lacks_key(&error(&[])));
         assert!(error(&[key("b")]).contains("another key"));
     }
 }

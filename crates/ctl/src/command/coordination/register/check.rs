@@ -74,7 +74,11 @@ pub(super) async fn follow(listing: &mut Listing, health: &mut Option<Health>) -
         };
         let problem = match latest {
             None => None,
-            Some(Ok(())) => listing.add().await.err().and_then(|failure| failure.message),
+            Some(Ok(())) => listing
+                .add()
+                .await
+                .err()
+                .map(|failure| failure.message().to_owned()),
             Some(Err(reason)) => {
                 listing.remove().await;
                 Some(reason)

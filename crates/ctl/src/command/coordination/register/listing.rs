@@ -5,6 +5,7 @@ use bytes::Bytes;
 use client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use client::pb::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest, request_op::Request};
 use futures::future::{FutureExt, LocalBoxFuture};
+use model::{Code, Rejection, sentences};
 use quorate_client::{Client, Error, Registration, RegistrationState, Updates};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -128,13 +129,24 @@ async fn deregister(registration: Registration, limit: Duration) -> State {
     State::Unlisted(None)
 }
 
-/// Keeps the server's words, for which there is advice.
+/// Restores the error of the request, for which there is advice.
 fn failure(error: Error) -> Failure {
-    match error {
-        Error::PermissionDenied => Failure::error(model::Rejection::PermissionDenied.message()),
-        Error::Unauthenticated(message) => Failure::error(message),
-        error => Failure::error(error),
-    }
+    let rejected = |code: Code, message: &str| client::Error::Rejected {
+        code: (code as i32).into(),
+        message: sentences::status_message(message).to_owned(),
+    };
+    let cause = match &error {
+        Error::PermissionDenied => {
+            return rejected(Code::PermissionDenied, Rejection::PermissionDenied.message()).into();
+        }
+        Error::Unauthenticated(message) => {
+            return Failure::error(message).because(rejected(Code::Unauthenticated, message));
+        }
+        Error::Unavailable(message) => rejected(Code::Unavailable, message),
+        Error::Other(cause) => cause.clone(),
+        _ => return Failure::error(error),
+    };
+    Failure::error(error).because(cause)
 }
 
 /// Writes to standard error, because standard output belongs to the command.

@@ -148,7 +148,11 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     };
     drop((job, check));
     // A shell ends its script only if Ctrl-C has killed the program that it waits for.
-    if signals.was_typed() && result == Err(Failure::silent(128 + SIGINT as u8)) {
+    if signals.was_typed()
+        && result
+            .as_ref()
+            .is_err_and(|failure| failure.is_silent(128 + SIGINT as u8))
+    {
         _ = signal_hook::low_level::emulate_default_handler(SIGINT);
     }
     result

@@ -1,4 +1,4 @@
-//! Failures of commands, with etcdctl's exit codes.
+//! A failure as the program reports it, with etcdctl's exit codes. `quorateutl` and the public functions use it too.
 
 use std::fmt::Display;
 use std::process::ExitCode;
@@ -15,7 +15,7 @@ pub struct Failure {
 }
 
 /// Result of a command.
-pub type Result<T = (), E = Failure> = std::result::Result<T, E>;
+pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
 impl Failure {
     /// Returns a failure with any other exit code, such as that of a command that was run.
@@ -88,14 +88,6 @@ impl Failure {
             },
             _ => self,
         }
-    }
-
-    /// Adds a line to the message.
-    pub(crate) fn with_line(mut self, line: Option<&str>) -> Failure {
-        if let (Some(message), Some(line)) = (&mut self.message, line) {
-            *message = format!("{message}\n{line}");
-        }
-        self
     }
 
     /// Replaces the general exit code with that of a bad connection.
