@@ -52,8 +52,8 @@ pub mod storage {
     #![doc = include_str!("../../store/storage/README.md")]
 
     pub use ::storage::{
-        Backend, Batch, CheckpointVerifier, ColumnFamily, Cursor, Error, Extent, KeyFilter, Op, Pace, Result,
-        Sizes, Snapshot, Trouble, ValueVisitor, Verified, contract, faulty, memory, rows,
+        Backend, Batch, CheckpointVerifier, ColumnFamily, Cursor, Error, ErrorKind, Extent, KeyFilter, Op,
+        Pace, Result, Sizes, Snapshot, Trouble, ValueVisitor, Verified, contract, faulty, memory, rows,
     };
     #[cfg(feature = "member")]
     pub use storage_engines::{Engines, NameError, OpenFn, OpenOptions};

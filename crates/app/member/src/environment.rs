@@ -19,7 +19,7 @@ use peer::{Connector, FetchError, IncomingConnection, JoinRequest, Prober, Store
 use startup::data_dir::{KnownMembers, NewMember, Staging};
 use startup::founding::Stage;
 use startup::{
-    Activity, Addition, Environment, Fetched, Initial, Lobby, Network, NewReplica, Restored, engines,
+    Activity, Addition, Environment, Fetched, Initial, Network, NewReplica, Restored, StartupState, engines,
 };
 use std::io;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ pub struct Process<'a> {
 struct Ports {
     clients: Vec<gateway::Listener>,
     /// The task that serves the peer URLs returns their connections when this is dropped.
-    lobby: (oneshot::Sender<()>, JoinHandle<Incoming>),
+    peer_server: (oneshot::Sender<()>, JoinHandle<Incoming>),
 }
 
 impl<'a> Process<'a> {
@@ -71,9 +71,9 @@ impl<'a> Process<'a> {
 
     /// Returns the listeners for clients and peers, after the start has opened them.
     pub async fn into_ports(self) -> anyhow::Result<(Vec<gateway::Listener>, Incoming)> {
-        let Ports { clients, lobby } = self.ports.context("internal error: the ports are not open")?;
-        drop(lobby.0);
-        Ok((clients, lobby.1.await?))
+        let Ports { clients, peer_server } = self.ports.context("internal error: the ports are not open")?;
+        drop(peer_server.0);
+        Ok((clients, peer_server.1.await?))
     }
 }
 
@@ -105,20 +105,20 @@ impl Environment for Process<'_> {
         Arc::new(Prober::new(self.connector.clone()))
     }
 
-    fn listen(&mut self, lobby: Lobby) -> Result<(), String> {
+    fn listen(&mut self, startup_state: StartupState) -> Result<(), String> {
         let Listeners { peers, clients } = Listeners::open(self.config).map_err(text)?;
         let mut incoming = futures::stream::select_all(peers).boxed();
         let (stop, stopped) = oneshot::channel::<()>();
         let task = tokio::spawn(async move {
             tokio::select! {
-                () = peer::serve_lobby(&mut incoming, &lobby) => {}
+                () = peer::serve_during_startup(&mut incoming, &startup_state) => {}
                 _ = stopped => {}
             }
             incoming
         });
         self.ports = Some(Ports {
             clients,
-            lobby: (stop, task),
+            peer_server: (stop, task),
         });
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Runs a member: starts listeners, raft and the client gateway, and stops them in reverse order.
 
-use crate::data::repairs::{Corrupt, record_diagnosis};
+use crate::data::repairs::{Corrupt, cause, record_diagnosis};
 use crate::data::{data_dir, store};
 use crate::environment::Process;
 use crate::options::start_settings;
@@ -56,7 +56,7 @@ fn run_in_process(config: Config, process: Occupancy, exits: bool) -> anyhow::Re
 pub(crate) fn run_hosted(config: Config, mut host: Host) -> anyhow::Result<Option<i32>> {
     let (mut pause, mut backoff) = (Duration::ZERO, REPAIR_BACKOFF);
     loop {
-        let error = match run_once(&config, &mut host, pause) {
+        let mut error = match run_once(&config, &mut host, pause) {
             Ok(ended) => return Ok(ended),
             Err(error) if error.downcast_ref() == Some(&startup::Error::Restart) => {
                 info!("{error}");
@@ -66,15 +66,15 @@ pub(crate) fn run_hosted(config: Config, mut host: Host) -> anyhow::Result<Optio
             }
             Err(error) => error,
         };
+        let cause = cause(&error);
+        // An embedding program may look into the error, and knows only the public variants.
+        if let Some(failed) = error.downcast_mut::<startup::Error>() {
+            *failed = failed.clone().without_cause();
+        }
         let begun = host.open_store.as_ref().map(|open_store| {
             let known = error.downcast_ref::<Corrupt>().map(|corrupt| corrupt.0.clone());
             let now = node::SystemEnvironment.time_of_day().as_secs();
-            startup::begin_repair(
-                &start_settings(&config),
-                open_store,
-                (known, &format!("{error:#}")),
-                now,
-            )
+            startup::begin_repair_after(&start_settings(&config), open_store, (known, cause), now)
         });
         match begun {
             Some(Ok(true)) => {
@@ -148,7 +148,7 @@ async fn start(
         Process::new(config, open_store, service, host.events.clone())?,
     );
     let started = tokio::select! {
-        started = startup::start(&settings, &mut process, pause) => started,
+        started = startup::start_keeping_cause(&settings, &mut process, pause) => started,
         () = host.process.stopped_early() => return Ok(None),
     };
     let enrollment = std::mem::take(&mut process.enrollment);

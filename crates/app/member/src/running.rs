@@ -24,7 +24,7 @@ use node::{Bootstrap, Handle, StoreOpener, WeakHandle};
 use peer::{Connector, Identity};
 use prometheus::Registry;
 use rafthttp::{MixedOptions, Peers};
-use startup::{Started, Supervisor};
+use startup::{Cause, Fault, Started, Supervisor};
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
@@ -318,7 +318,7 @@ impl Running {
         {
             let what = "initial corruption check failed; to rebuild this member, run `quorateutl member set-aside`, \
                         remove it from the cluster and add it again, and start it with --initial-cluster-state=existing";
-            return Err(failure(node, error, what));
+            return Err(failure(node, Fault::new(Cause::Damage, error), what));
         }
         crate::data::root_password::reset(config.data_dir.clone(), node).await;
         node.start_corruption_checks(node::CorruptionChecks {
@@ -468,7 +468,7 @@ impl Running {
 async fn ended(config: &Config, node: &Handle, peers: &Peers, supervisor: &Supervisor) -> Ended {
     tokio::select! {
         biased;
-        stopped = node.stopped() => match stopped {
+        stopped = node.stopped_keeping_cause() => match stopped {
             Ok(()) if node.is_removed() => from_start_error(startup::Error::Removed),
             Ok(()) => Ok(None),
             Err(error) => {
@@ -477,7 +477,7 @@ async fn ended(config: &Config, node: &Handle, peers: &Peers, supervisor: &Super
                 Err(failure(node, error, "the node stopped"))
             }
         },
-        error = supervisor.failed() => from_start_error(error),
+        error = supervisor.failed_keeping_cause() => from_start_error(error),
         damage = node.needs_repair(), if config.auto_repair => Err(Corrupt(damage).into()),
         () = peers.removed() => from_start_error(startup::Error::Removed),
     }
@@ -508,7 +508,7 @@ pub fn from_start_error(error: startup::Error) -> Ended {
 }
 
 /// Returns the error of a node that has failed. It is [`Corrupt`] if the node knows of damage.
-fn failure(node: &Handle, error: node::Error, what: &'static str) -> anyhow::Error {
+fn failure(node: &Handle, error: Fault, what: &'static str) -> anyhow::Error {
     let error = anyhow::Error::from(error).context(what);
     match node.damage() {
         Some(damage) => error.context(Corrupt(damage)),

@@ -1,6 +1,7 @@
 //! Errors of requests to a node.
 
 use model::Rejection;
+use startup::Fault;
 use thiserror::Error;
 
 /// Reason why a request failed.
@@ -30,23 +31,29 @@ impl From<mvcc::Error> for Error {
     }
 }
 
+impl From<Fault> for Error {
+    fn from(fault: Fault) -> Error {
+        Error::Fault(fault.message)
+    }
+}
+
 /// Result of a request to a [`Handle`](crate::Handle).
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// Prefixes an error with the part that failed.
-pub(crate) fn fault<E: std::fmt::Display>(what: &'static str) -> impl Fn(E) -> Error {
-    move |error| Error::Fault(format!("{what}: {error}"))
+pub(crate) fn fault<E: std::error::Error + 'static>(what: &'static str) -> impl Fn(E) -> Fault {
+    move |error| Fault::of(&error, format!("{what}: {error}"))
 }
 
 /// Converts an error and all its causes to one message.
-pub(crate) fn error_chain(error: impl std::error::Error) -> Error {
+pub(crate) fn error_chain(error: impl std::error::Error + 'static) -> Fault {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {
         text = format!("{text}: {cause}");
         source = cause.source();
     }
-    Error::Fault(text)
+    Fault::of(&error, text)
 }
 
 /// Converts a rejected proposal to the error that clients get.

@@ -79,7 +79,7 @@ pub use handlers::requests::{JoinRequest, JoinResponse, Requests, StoreEngine, S
 pub use http::additions::LearnerAddition;
 pub use http::foundings::{Founding, founding_of};
 pub use http::join::{
-    HeardClusters, clusters_heard_by, nonce_of, request_join, serve_empty, serve_lobby, serve_nonce,
+    HeardClusters, clusters_heard_by, nonce_of, request_join, serve_during_startup, serve_empty, serve_nonce,
 };
 pub use http::probe::Prober;
 pub use http::{ClusterMembers, members_from_json, members_of, members_to_json, version_of};
@@ -94,3 +94,6 @@ pub use raft_engine::Checkpoint;
 
 /// Re-exported for implementations of [`Requests`].
 pub use tonic::async_trait;
+
+/// The earlier name of [`serve_during_startup`].
+pub use http::join::serve_during_startup as serve_lobby;

@@ -3,7 +3,7 @@
 use crate::data_dir::{Disk, KnownMembers, NewMember, Staging, StoreOpener};
 use crate::founding::Stage;
 use crate::repair::{MemberFiles, Request};
-use crate::{Caller, Initial, Lobby, Profile};
+use crate::{Caller, Initial, Profile, StartupState};
 use async_trait::async_trait;
 use lineage::Lineage;
 use membership::{Cluster, Member};
@@ -19,7 +19,7 @@ pub enum Answer {
     Silent,
     /// A process without data.
     Empty {
-        /// The number that it serves, see [`Lobby::nonce`].
+        /// The number that it serves, see [`StartupState::nonce`].
         nonce: Option<u64>,
         /// Whether a member with data has called it.
         was_called: bool,
@@ -142,8 +142,8 @@ pub trait Environment {
     /// Returns the way to the other members.
     fn network(&self) -> Arc<dyn Network>;
 
-    /// Opens the ports. Until the start has ended, `lobby` has the responses at the peer URLs.
-    fn listen(&mut self, lobby: Lobby) -> Result<(), String>;
+    /// Opens the ports. Until the start has ended, `startup_state` has the responses at the peer URLs.
+    fn listen(&mut self, startup_state: StartupState) -> Result<(), String>;
 
     /// Returns the members that the flags or a discovery name.
     async fn discover(&mut self) -> Result<Initial, String>;

@@ -1,6 +1,6 @@
 //! The error of a start, and of the supervisor.
 
-use crate::{files, repair};
+use crate::{Fault, files, repair};
 
 /// The reason why a member does not start, or does not continue.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -18,6 +18,21 @@ pub enum Error {
     /// Any other reason, with the operator's next step.
     #[error("{0}")]
     Failed(String),
+    /// Like `Failed`, with its cause. Only hidden functions return it.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Fault(Fault),
+}
+
+impl Error {
+    /// Returns the error as the public functions report it.
+    #[doc(hidden)]
+    pub fn without_cause(self) -> Error {
+        match self {
+            Error::Fault(fault) => Error::Failed(fault.message),
+            error => error,
+        }
+    }
 }
 
 /// The rule by which a member does not serve.
@@ -60,12 +75,12 @@ pub enum Refusal {
 
 impl From<files::Error> for Error {
     fn from(error: files::Error) -> Error {
-        Error::Failed(error.to_string())
+        Error::Fault(Fault::of(&error, &error))
     }
 }
 
 impl From<repair::Error> for Error {
     fn from(error: repair::Error) -> Error {
-        Error::Failed(error.to_string())
+        Error::Fault(Fault::of(&error, &error))
     }
 }

@@ -30,14 +30,15 @@ pub mod data_dir;
 pub mod engines;
 mod environment;
 mod error;
+mod fault;
 mod files;
 pub mod founding;
 mod history;
-mod lobby;
 mod plan;
 pub mod repair;
 mod settings;
 mod start;
+mod startup_state;
 mod supervisor;
 
 pub use bugs::{AuthorityBug, LinkBug, PromotionBug, StartBug, YieldBug};
@@ -46,11 +47,17 @@ pub use environment::{
 };
 pub use error::{Error, Refusal};
 #[doc(hidden)]
+pub use fault::{Cause, CauseBug, Fault};
+#[doc(hidden)]
 pub use history::has_had_quorum_with;
 pub use history::{Profile, Promotion, Rivals, Side, keep_history};
-pub use lobby::{Caller, Lobby};
 pub use settings::{Initial, Settings};
 #[doc(hidden)]
 pub use start::force_request::{ForceBug, request_force};
 pub use start::{Started, begin_repair, start};
+#[doc(hidden)]
+pub use start::{begin_repair_after, start_keeping_cause};
+/// The earlier name of [`StartupState`].
+pub use startup_state::StartupState as Lobby;
+pub use startup_state::{Caller, StartupState};
 pub use supervisor::{PromotionMarks, Supervisor, VoterSurvey};

@@ -17,8 +17,9 @@ use crate::history::{
     self, Absences, Conflict, Gate, Guard, History, Origin, Profile, Promotion, Rivals, Superseded,
     listed_digest, token_digest,
 };
-use crate::lobby::CALLERS_MAX;
 use crate::plan::HELD_BACK;
+use crate::startup_state::CALLERS_MAX;
+use crate::{Cause, Fault};
 use crate::{Error, Network, Node, Settings};
 use model::MemberId;
 use polls::Round;
@@ -184,6 +185,12 @@ impl Supervisor {
 
     /// Completes when the member must stop.
     pub async fn failed(&self) -> Error {
+        self.failed_keeping_cause().await.without_cause()
+    }
+
+    /// Like [`Supervisor::failed`], but [`Cause::of`] knows the cause of the error.
+    #[doc(hidden)]
+    pub async fn failed_keeping_cause(&self) -> Error {
         let mut failure = self.failure.subscribe();
         let found = failure
             .wait_for(Option::is_some)
@@ -215,7 +222,8 @@ impl Supervisor {
             match node.digest().await {
                 Ok(digest) => history.lineage.base = Some(digest),
                 Err(error) => {
-                    return self.fail(Error::Failed(format!("cannot read the restored data: {error}")));
+                    let message = format!("cannot read the restored data: {error}");
+                    return self.fail(Error::Fault(Fault::new(Cause::Damage, message)));
                 }
             }
             own.details.as_mut()?.lineage.base = history.lineage.base;
@@ -363,7 +371,7 @@ pub(crate) fn yield_to(
         Conflict::Outvoted(_) if !own.record().is_empty() => Refusal::Outvoted,
         Conflict::LostDisk(_) | Conflict::Outvoted(_) => Refusal::UsedId,
         Conflict::Replaced(_) => Refusal::Replaced,
-        Conflict::Usurper(_) => Refusal::Usurper,
+        Conflict::SecondCluster(_) => Refusal::Usurper,
         Conflict::Dropped(_) => Refusal::Dropped,
     };
     let mut message = conflict.explain(own, layout);

@@ -60,6 +60,31 @@ impl Cluster {
         }
     }
 
+    /// Adds the IDs of removed members, for the rows of a new store.
+    #[doc(hidden)]
+    pub fn with_removed(mut self, removed: impl IntoIterator<Item = MemberId>) -> Cluster {
+        self.removed.extend(removed);
+        self
+    }
+
+    /// Like [`Cluster::load`], for the rows and the cluster version in a database of etcd. After a restore by etcd 3.4, a
+    /// member there can have the ID of one that the old cluster had removed.
+    #[doc(hidden)]
+    pub fn load_from_etcd(
+        mut members: Vec<(Bytes, Bytes)>,
+        version: Option<Bytes>,
+    ) -> Result<Cluster, Error> {
+        let mut outdated = Vec::new();
+        for (key, value) in &members {
+            if let Stored::Member(member) = rows::decode(key, value)? {
+                outdated.push(rows::removed(member.id).key);
+            }
+        }
+        members.retain(|(key, _)| !outdated.contains(key));
+        let version = version.map(|version| (Bytes::from_static(rows::VERSION), version));
+        Cluster::load(ClusterId(0), members, version)
+    }
+
     /// Loads the cluster from the rows (key, value) of the members column family, and those of the meta column family
     /// whose key begins with [`Cluster::META_PREFIX`]. Ignores other rows.
     pub fn load(

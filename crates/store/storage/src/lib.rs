@@ -2,6 +2,7 @@
 
 mod backend;
 mod batch;
+mod error_kind;
 mod failstop;
 mod family;
 mod integrity;
@@ -14,6 +15,7 @@ pub mod rows;
 
 pub use backend::{Backend, Cursor, Error, Result, Sizes, Snapshot, ValueVisitor};
 pub use batch::{Batch, Op};
+pub use error_kind::ErrorKind;
 pub use failstop::FailStop;
 pub use family::ColumnFamily;
 pub use integrity::{

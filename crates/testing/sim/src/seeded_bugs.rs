@@ -94,7 +94,7 @@ fn likely_plot(name: &str) -> Option<Plot> {
         "LogNotHeld" | "LogNotCompared" => action("force a promotion"),
         "ReplicaIsReplaced" => action("lose a replica and a voter"),
         "FlagsAreMembership" | "UsedIdReused" => action("wipe"),
-        "CutLogLooksRestored" | "CutLogLooksAlone" | "NoNewEntry" => action("damage a log"),
+        "CutLogLooksRestored" | "CutLogLooksAlone" | "NoNewEntry" | "CauseBug" => action("damage a log"),
         "OldForceFlagPreventsRepair" => action("damage a forced member"),
         "RestoreTrustsFlags" | "StagingBug" => action("lose all disks"),
         "RestoreIgnoresOriginal" => action("try a restore"),
@@ -137,7 +137,7 @@ impl Bug {
         add!(node::CredentialsBug node::StopBug node::WakeupBug raft_engine::HandoverBug startup::YieldBug);
         add!(raft_engine::DelayBug raft_engine::EngineBug raft_engine::LearnerBug);
         add!(lease::lock::AttemptBug raft_engine::LogLossBug raft_engine::RoundTripBug);
-        add!(startup::AuthorityBug startup::LinkBug startup::PromotionBug startup::StartBug);
+        add!(startup::AuthorityBug startup::CauseBug startup::LinkBug startup::PromotionBug startup::StartBug);
         add!(startup::data_dir::DataDirBug startup::data_dir::StagingBug startup::engines::EngineBug);
         add!(startup::founding::FoundingBug startup::repair::RepairBug startup::repair::ShortLogBug);
         paths.retain(|path| !HIDDEN.iter().any(|name| path.ends_with(name)));

@@ -18,11 +18,8 @@ fn path(config: &Config) -> PathBuf {
 }
 
 /// Starts the node with the stored quota. Its replay of the log could otherwise raise an alarm.
-pub fn start_node(config: &Config, mut options: node::Options) -> node::Result<Handle> {
-    let start = match config.keep_etcd_version {
-        true => Handle::start_keeping_etcd_version,
-        false => Handle::start,
-    };
+pub fn start_node(config: &Config, mut options: node::Options) -> Result<Handle, startup::Fault> {
+    let start = |options| Handle::launch(options, config.keep_etcd_version);
     let text = std::fs::read_to_string(path(config)).unwrap_or_default();
     let quota = match text.trim().parse::<i64>() {
         Ok(quota) if !config.has_own_quota => {

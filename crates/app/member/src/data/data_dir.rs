@@ -1,9 +1,10 @@
 //! Checks of the data directory before its use: it must exist, be writable, and have free space.
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use config::Config;
 use rustix::fs::{Access, access, statvfs};
 use rustix::io::Errno;
+use startup::Cause;
 use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
@@ -88,8 +89,8 @@ fn inaccessible(path: &Path) -> Vec<String> {
 
 /// Adds advice to an error that was caused by a full disk, or by the files of another user.
 pub fn explain(error: anyhow::Error, config: &Config) -> anyhow::Error {
-    let text = format!("{error:#}");
-    if text.contains("Permission denied") || text.contains("PermissionDenied") {
+    let cause = super::repairs::cause(&error);
+    if cause == Some(Cause::PermissionDenied) {
         for dir in [&config.data_dir.join("member")]
             .into_iter()
             .chain(&config.wal_dir)
@@ -106,8 +107,7 @@ pub fn explain(error: anyhow::Error, config: &Config) -> anyhow::Error {
             }
         }
     }
-    // Storage engines return ENOSPC only as text.
-    if !support::fs::mentions_full_disk(&text) {
+    if cause != Some(Cause::DiskFull) {
         return error;
     }
     let dirs = std::iter::once(&config.data_dir).chain(&config.wal_dir);
@@ -123,7 +123,7 @@ pub fn explain(error: anyhow::Error, config: &Config) -> anyhow::Error {
         "the disk is full: {}; free some space and start the member again, no data is lost",
         spaces.join(", ")
     );
-    anyhow!("{error:#}").context(advice)
+    error.context(advice)
 }
 
 /// Several guides to etcd back it up with `cp`, which succeeds with the placeholder too.
@@ -143,6 +143,7 @@ pub(crate) fn log_placeholder(config: &Config) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use anyhow::anyhow;
     use config::settings::Settings;
 
     fn config(dir: &Path) -> Config {
@@ -195,6 +196,12 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("store: "), "{text}");
+        let reworded = startup::Fault::new(Cause::DiskFull, "MDB_MAP_FULL");
+        assert!(
+            explain(reworded.into(), &config)
+                .to_string()
+                .starts_with("the disk is full: ")
+        );
         assert_eq!(explain(anyhow!("x"), &config).to_string(), "x");
     }
 }

@@ -4,6 +4,7 @@ use config::Config;
 use model::{EventQueue, MemberEvent};
 use node::Environment;
 use prometheus::{IntCounter, IntGauge, Registry};
+use startup::Cause;
 use startup::repair::{Damage, Record};
 use std::fmt;
 
@@ -34,6 +35,15 @@ pub(crate) fn record_diagnosis(config: &Config, failure: &anyhow::Error, events:
         let now = node::SystemEnvironment.time_of_day();
         events.push(now, MemberEvent::CorruptFiles { part, reason });
     }
+}
+
+/// Returns the cause of an error that has ended a member.
+pub(crate) fn cause(error: &anyhow::Error) -> Option<Cause> {
+    // Some errors have passed an interface that returns only a text, such as `startup::Environment`.
+    error
+        .chain()
+        .find_map(Cause::of)
+        .or_else(|| Cause::of_system_message(&format!("{error:#}")))
 }
 
 /// Adds the metrics about earlier repairs. They come from the data directory, so they outlast restarts.

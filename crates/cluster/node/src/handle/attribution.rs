@@ -21,6 +21,6 @@ impl Handle {
     /// Returns the TTL of a lease without asking another member. Only a leader knows the remaining time.
     #[doc(hidden)]
     pub fn local_time_to_live(&self, id: LeaseId) -> Option<lease::TimeToLive> {
-        self.lessor().lock().time_to_live(id, self.node.clock.now())
+        self.read_leases(|leases| leases.time_to_live(id, self.node.clock.now()))
     }
 }

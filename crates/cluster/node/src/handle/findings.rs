@@ -68,15 +68,6 @@ impl Handle {
     }
 }
 
-/// Its wording is a format: a console that gets only the text of a member's faults looks for ` is corrupt: `.
 fn corrupt_files(Damage { part, reason }: &Damage) -> Finding {
-    Kind::CorruptFiles.found(format!("the {} is corrupt: {reason}", part.name()))
-}
-
-#[cfg(test)]
-#[test]
-fn corrupt_files_have_the_format_that_released_consoles_read() {
-    let (part, reason) = (startup::repair::Part::Store, "bad block".to_owned());
-    let detail = corrupt_files(&Damage { part, reason }).detail;
-    assert!(detail.contains(" is corrupt: "), "{detail}");
+    Kind::CorruptFiles.found(sentences::corruption(part.name(), reason))
 }

@@ -75,6 +75,12 @@ impl Handle {
     /// Waits until the node has stopped and returns the reason: `Ok` after [`Handle::stop`] or after this member was
     /// removed from the cluster, otherwise the error. After an error the process should exit.
     pub async fn stopped(&self) -> Result<()> {
+        Ok(self.stopped_keeping_cause().await?)
+    }
+
+    /// Like [`Handle::stopped`], but the error has its cause.
+    #[doc(hidden)]
+    pub async fn stopped_keeping_cause(&self) -> Result<(), startup::Fault> {
         let mut stopped = self.node.notifiers.stopped.subscribe();
         match stopped.wait_for(Option::is_some).await {
             Ok(reason) => reason.clone().unwrap_or(Ok(())),
@@ -125,9 +131,12 @@ impl Handle {
         self.node.founding.get().copied()
     }
 
-    /// Sets the ID that [`Handle::founding`] returns. Later calls have no effect.
+    /// Sets the ID that [`Handle::founding`] returns. It can be repeated, but not changed: another ID is logged and ignored.
     pub fn set_founding(&self, id: u128) {
-        let _ = self.node.founding.set(id);
+        let known = *self.node.founding.get_or_init(|| id);
+        if known != id {
+            tracing::error!("ignoring the founding ID {id:032x}, because this member has {known:032x}");
+        }
     }
 
     /// Returns the time since the Unix epoch.
@@ -265,7 +274,14 @@ impl Handle {
         &self.node.hub
     }
 
-    /// Returns the lessor, which is shared with the apply thread: hold the lock briefly.
+    /// Reads the leases. The apply thread waits meanwhile, so `read` must be brief.
+    #[doc(hidden)]
+    pub fn read_leases<T>(&self, read: impl FnOnce(&Lessor) -> T) -> T {
+        read(&self.node.state.lessor.lock())
+    }
+
+    /// Returns the lessor, which is shared with the apply thread: hold the lock briefly. A change through it bypasses the
+    /// log, and makes this member diverge.
     pub fn lessor(&self) -> &Mutex<Lessor> {
         &self.node.state.lessor
     }
@@ -275,7 +291,8 @@ impl Handle {
         &self.node.engine
     }
 
-    /// Starts to retain the log for followers that return, as far as the disk has room. Later calls have no effect.
+    /// Starts to retain the log for followers that return, as far as the disk has room. This is part of the start, and
+    /// not of [`Options`](crate::Options) only because that struct cannot grow. The first call counts.
     #[doc(hidden)]
     pub fn retain_log(&self, measure_disk: impl Fn() -> crate::DiskSpace + Send + Sync + 'static) {
         if self.node.log_disk.set(Box::new(measure_disk)).is_ok() {

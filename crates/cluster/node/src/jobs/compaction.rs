@@ -3,6 +3,7 @@
 //! The thread keeps its normal priority: it writes, and would block the store's other writers while it waits for a core.
 
 use super::job::{Job, NEVER, SOON};
+use crate::error::fault;
 use crate::state::shared::Shared;
 use model::Revision;
 use mvcc::{Progress, Read};
@@ -82,7 +83,7 @@ impl Job for Compaction {
                 );
             }
             Err(mvcc::Error::Rejected(_)) => return ended + RETRY_INTERVAL,
-            Err(error) => node.fail(format!("compaction: {error}")),
+            Err(error) => node.fail(fault("compaction")(error)),
         }
         node.wakeups.upkeep.wake_by(ended + SOON);
         ended + node.options.compaction_pause

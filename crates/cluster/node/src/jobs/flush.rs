@@ -4,6 +4,7 @@
 //! minutes.
 
 use super::job::{Job, NEVER};
+use crate::error::fault;
 use crate::state::shared::Shared;
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,9 +61,7 @@ impl Job for Flush {
                     node.wakeups.upkeep.wake();
                 }
                 Ok(false) => {}
-                Err(error) => node.fail(format!(
-                    "failed to read the applied index of the last flush: {error}"
-                )),
+                Err(error) => node.fail(fault("failed to read the applied index of the last flush")(error)),
             }
         }
         let age = match self.requested {
@@ -78,7 +77,7 @@ impl Job for Flush {
         if applied.0 > node.store.durable_index()
             && let Err(error) = node.store.flush(applied)
         {
-            node.fail(format!("failed to flush the store: {error}"));
+            node.fail(fault("failed to flush the store")(error));
         }
         self.flushed_at = node.clock.now();
         self.requested = false;

@@ -4,6 +4,7 @@
 use super::job::{Job, NEVER};
 use super::space_warning::advice;
 use crate::GuestBug;
+use crate::error::fault;
 use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::pb::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
@@ -88,7 +89,7 @@ impl NoSpaceAlarm {
         }
         if sizes.allocated > limit {
             if let Err(error) = store.reset_allocated_size() {
-                self.node.fail(format!("store: {error}"));
+                self.node.fail(fault("store")(error));
                 return false;
             }
             // Writes may have been rejected only because this space was not reclaimed yet. They raise no alarm.

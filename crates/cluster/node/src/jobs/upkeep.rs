@@ -1,6 +1,7 @@
 //! Fills the row cache, frees the space of compacted history, and lets the engine tidy its files.
 
 use super::job::{Job, SOON};
+use crate::error::fault;
 use crate::state::shared::Shared;
 use mvcc::PurgeProgress;
 use std::sync::Arc;
@@ -46,7 +47,7 @@ impl Upkeep {
             // The flush job would skip this on an idle member: the steps of a compaction apply no entry.
             PurgeProgress::NeedsFlush { obsolete_bytes } if obsolete_bytes >= FLUSH_OBSOLETE_BYTES => {
                 if let Err(error) = node.store.flush(node.applied_index.get()) {
-                    node.fail(format!("failed to flush the store: {error}"));
+                    node.fail(fault("failed to flush the store")(error));
                 }
                 soon
             }

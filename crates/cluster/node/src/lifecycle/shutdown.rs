@@ -47,7 +47,10 @@ impl NodeInner {
             }
             node.store.flush(node.applied_index.get())
         });
-        let result = flushed.await.and_then(|flushed| flushed.map_err(fault("store")));
+        let result = flushed
+            .await
+            .map_err(startup::Fault::other)
+            .and_then(|flushed| flushed.map_err(fault("store")));
         if !is_applied {
             tracing::warn!(
                 "applied-index" = self.applied_index.get().0,

@@ -5,6 +5,7 @@ use crate::error::error_chain;
 use crate::jobs::ScheduledJob;
 use crate::state::inner::NodeInner;
 use crate::{Handle, Options, Result, jobs};
+use startup::Fault;
 use std::sync::Arc;
 
 /// The parts that [`Handle::start`] runs on threads. Tasks run on the tokio runtime in which the node was started.
@@ -19,6 +20,12 @@ pub struct SingleThreadedNode {
 impl Handle {
     /// Like [`Handle::start`], but starts only tasks, no threads.
     pub fn start_single_threaded(options: Options) -> Result<(Handle, SingleThreadedNode)> {
+        Ok(Handle::launch_single_threaded(options)?)
+    }
+
+    /// Like [`Handle::start_single_threaded`], but the error has its cause.
+    #[doc(hidden)]
+    pub fn launch_single_threaded(options: Options) -> Result<(Handle, SingleThreadedNode), Fault> {
         let (shared, engine) = assemble(options)?;
         let engine = raft_engine::SingleThreadedEngine::start(engine).map_err(error_chain)?;
         let node = Arc::new(NodeInner::new(shared, engine.handle(), true));

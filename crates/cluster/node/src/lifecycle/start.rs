@@ -13,13 +13,14 @@ use crate::state::shared::Shared;
 use crate::store::ActiveStore;
 use crate::store::data_dir::DataDir;
 use crate::store::held_writes::HeldWrites;
-use crate::{AppliedEntry, Bootstrap, Error, Handle, Options, Result, jobs, tasks};
+use crate::{AppliedEntry, Bootstrap, Handle, Options, Result, jobs, tasks};
 use apply::StateMachine;
 use membership::{Change, Member};
 use model::{ClusterId, LogIndex, MemberEvent, MemberId, Term};
 use mvcc::Read;
 use raft_engine::Engine;
 use raft_engine::consensus::HardState;
+use startup::Fault;
 use std::sync::Arc;
 use wal::{Metadata, Recovered, SnapshotMarker, Wal};
 
@@ -36,7 +37,7 @@ struct RaftLog {
 }
 
 /// Opens the data directory and creates everything that a node needs before its raft engine starts.
-pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::EngineParts)> {
+pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::EngineParts), Fault> {
     let data_dir = DataDir::prepare(&options.data_dir).map_err(fault("data directory"))?;
     let mut log = open_log(&options, &data_dir)?;
     let events = Events::new(&options.environment);
@@ -98,16 +99,18 @@ impl Handle {
     /// Opens or creates the data directory, starts all threads and returns without waiting for a leader. Reads from
     /// disk. Must be called within a tokio runtime with time enabled, which runs the node's tasks and must outlive it.
     pub fn start(options: Options) -> Result<Handle> {
-        Handle::launch(options, false)
+        Ok(Handle::launch(options, false)?)
     }
 
     /// Like [`Handle::start`], but never raises the cluster version, so that the etcd which wrote the data can return.
     /// Unlike `keep_cluster_version`, this holds back neither the store's format nor capabilities.
     pub fn start_keeping_etcd_version(options: Options) -> Result<Handle> {
-        Handle::launch(options, true)
+        Ok(Handle::launch(options, true)?)
     }
 
-    fn launch(options: Options, keeps_etcd_version: bool) -> Result<Handle> {
+    /// Like [`Handle::start`] or [`Handle::start_keeping_etcd_version`], but the error has its cause.
+    #[doc(hidden)]
+    pub fn launch(options: Options, keeps_etcd_version: bool) -> Result<Handle, Fault> {
         let (shared, engine) = assemble(options)?;
         let engine = Engine::start(engine).map_err(error_chain)?;
         let mut node = NodeInner::new(shared, engine, false);
@@ -124,7 +127,7 @@ impl Handle {
 
 impl NodeInner {
     /// Starts a thread for each background job.
-    fn start_jobs(self: &Arc<Self>) -> Result<()> {
+    fn start_jobs(self: &Arc<Self>) -> Result<(), Fault> {
         for job in jobs::all(self) {
             let node = self.shared.clone();
             let thread = std::thread::Builder::new()
@@ -137,7 +140,7 @@ impl NodeInner {
     }
 
     /// Starts the tasks, and adds the metrics that are read from the running node.
-    pub(crate) fn start_tasks(self: &Arc<Self>) -> Result<()> {
+    pub(crate) fn start_tasks(self: &Arc<Self>) -> Result<(), Fault> {
         let collector = NodeCollector::new(self).map_err(fault("metrics"))?;
         self.options
             .registry
@@ -150,7 +153,7 @@ impl NodeInner {
 
 impl RaftLog {
     /// Adds the entries that a store lacks if it was copied earlier than the log. Without them, the engine refuses it.
-    fn rewind_to(&mut self, machine: &StateMachine) -> Result<()> {
+    fn rewind_to(&mut self, machine: &StateMachine) -> Result<(), Fault> {
         let (applied, marked) = (machine.applied(), self.recovered.marker.index);
         let position = SnapshotMarker {
             index: applied.index.0,
@@ -181,10 +184,10 @@ impl RaftLog {
         options: &Options,
         data_dir: &DataDir,
         machine: &StateMachine,
-    ) -> Result<RaftLog> {
+    ) -> Result<RaftLog, Fault> {
         if raft_engine::is_uninitialized(&self.recovered) {
-            return Err(Error::Fault(
-                "--force-new-cluster needs a data directory with data; mount the data volume, or remove the flag".to_owned(),
+            return Err(Fault::other(
+                "--force-new-cluster needs a data directory with data; mount the data volume, or remove the flag",
             ));
         }
         let promotion = startup::Promotion::load(&options.data_dir).map_err(fault("promotion"))?;
@@ -195,7 +198,7 @@ impl RaftLog {
             self.member,
             machine.cluster(),
             promotion.as_ref(),
-            lowest.map_err(|error| Error::Fault(error.to_string()))?,
+            lowest.map_err(|error| Fault::of(&error, &error))?,
         )?;
         // Releases the lock on the WAL.
         drop(self);
@@ -203,7 +206,7 @@ impl RaftLog {
     }
 }
 
-fn open_log(options: &Options, data_dir: &DataDir) -> Result<RaftLog> {
+fn open_log(options: &Options, data_dir: &DataDir) -> Result<RaftLog, Fault> {
     let path = options.wal_dir.clone().unwrap_or_else(|| data_dir.wal());
     let files = options.wal_files.as_ref();
     let configured = || (options.bootstrap.member(), options.bootstrap.cluster());
@@ -234,7 +237,7 @@ fn open_log(options: &Options, data_dir: &DataDir) -> Result<RaftLog> {
         tracing::warn!(file = %repair.file, offset = repair.offset, what = %repair.reason, "truncated an incomplete write at the end of the WAL");
     }
     let metadata = Metadata::decode(&recovered.metadata)
-        .ok_or_else(|| Error::Fault("cannot decode the WAL metadata".to_owned()))?;
+        .ok_or_else(|| Fault::other("cannot decode the WAL metadata"))?;
     let uninitialized = raft_engine::is_uninitialized(&recovered);
     let bootstrap = if uninitialized {
         engine_bootstrap(&options.bootstrap)?
@@ -242,7 +245,7 @@ fn open_log(options: &Options, data_dir: &DataDir) -> Result<RaftLog> {
         raft_engine::Bootstrap::Restart
     };
     if uninitialized && (metadata.member, metadata.cluster) != (configured().0.0, configured().1.0) {
-        return Err(Error::Fault(format!(
+        return Err(Fault::other(format!(
             "data directory belongs to member {:x} of cluster {:x}",
             metadata.member, metadata.cluster
         )));
@@ -283,7 +286,7 @@ fn archive_recovered(options: &Options, recovered: &Recovered, machine: &StateMa
 
 /// Returns how the engine initializes an empty log. The log of a new cluster begins with the addition of each member,
 /// in the order of their ids, so that it is equal on all members.
-fn engine_bootstrap(bootstrap: &Bootstrap) -> Result<raft_engine::Bootstrap> {
+fn engine_bootstrap(bootstrap: &Bootstrap) -> Result<raft_engine::Bootstrap, Fault> {
     let Bootstrap::New { members, .. } = bootstrap else {
         return Ok(raft_engine::Bootstrap::Join);
     };
@@ -297,7 +300,7 @@ fn engine_bootstrap(bootstrap: &Bootstrap) -> Result<raft_engine::Bootstrap> {
     initial.sort_by_key(|member| member.id);
     initial.dedup_by_key(|member| member.id);
     if initial.len() != members.len() {
-        return Err(Error::Fault("two of the initial members have the same id".into()));
+        return Err(Fault::other("two of the initial members have the same id"));
     }
     Ok(raft_engine::Bootstrap::New(initial))
 }
@@ -342,7 +345,7 @@ fn engine_options(node: &Arc<Shared>, data_dir: &DataDir) -> raft_engine::Option
         let node = Arc::downgrade(node);
         move |fault: raft_engine::Fault| {
             if let Some(node) = node.upgrade() {
-                node.fail(with_deeper_causes(&fault));
+                node.fail(Fault::of(&fault, with_deeper_causes(&fault)));
             }
         }
     };

@@ -91,7 +91,8 @@ fn save(node: &Shared, has_failed: &mut bool) {
     let result = create(&unfinished, &contents).and_then(|file| {
         // A power failure may keep the previous file, which is still true, but must not leave an empty one.
         if let Err(error) = file.sync_data() {
-            node.fail(format!("failed to sync {}: {error}", unfinished.display()));
+            let message = format!("failed to sync {}: {error}", unfinished.display());
+            node.fail(startup::Fault::of(&error, message));
             return Ok(());
         }
         fs::rename(&unfinished, &path)

@@ -21,11 +21,12 @@ use crate::space::quotas::{QuotaUsage, StoreSpace};
 use crate::space::recovery::Compactor;
 use crate::space::store_quota::StoreQuota;
 use crate::store::ActiveStore;
-use crate::{Error, Options, Result};
+use crate::{Options, Result};
 use apply::AppliedState;
 use attribution::{Ledger, Limits};
 use model::pb::etcdserverpb::AlarmType;
 use model::{ClusterId, MemberId, Rejection};
+use startup::Fault;
 use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -78,7 +79,7 @@ pub(crate) struct Notifiers {
     /// Set while the member has yet to accept clients.
     pub is_closed_to_clients: AtomicBool,
     /// Set when the node has stopped, with the reason.
-    pub stopped: watch::Sender<Option<Result<()>>>,
+    pub stopped: watch::Sender<Option<Result<(), Fault>>>,
     /// Set if this member was removed from the cluster.
     pub removed: AtomicBool,
     /// Set to stop the background jobs and tasks.
@@ -243,16 +244,16 @@ impl Shared {
     }
 
     /// Stops the node after an unrecoverable error: no further request is acknowledged.
-    pub fn fail(&self, error: String) {
+    pub fn fail(&self, error: Fault) {
         tracing::error!(%error, "unrecoverable error; stopping this member");
-        self.finish(Err(Error::Fault(error)));
+        self.finish(Err(error));
         self.stop_background();
         self.requests.fail_all();
         self.applied_index.fail_all();
     }
 
     /// Marks the node as stopped. Only the first reason is kept.
-    pub fn finish(&self, reason: Result<()>) {
+    pub fn finish(&self, reason: Result<(), Fault>) {
         self.notifiers.stopped.send_if_modified(|stopped| {
             let first = stopped.is_none();
             if first {

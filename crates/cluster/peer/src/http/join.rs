@@ -20,7 +20,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use model::ClusterId;
 use parking_lot::Mutex;
-use startup::{Caller, Lobby};
+use startup::{Caller, StartupState};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io;
@@ -98,7 +98,10 @@ pub async fn serve_empty(
 }
 
 /// Serves the peer URLs of a process that is starting, until `incoming` ends or the future is dropped.
-pub async fn serve_lobby(incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>, lobby: &Lobby) {
+pub async fn serve_during_startup(
+    incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>,
+    startup_state: &StartupState,
+) {
     let respond = |headers: &HeaderMap| {
         if let Some((cluster, member)) = caller_of(headers) {
             let urls = headers.get(URLS).or_else(|| headers.get("x-peerurls"));
@@ -106,7 +109,7 @@ pub async fn serve_lobby(incoming: &mut BoxStream<'static, io::Result<IncomingCo
                 .and_then(|urls| urls.to_str().ok())
                 .unwrap_or_default()
                 .split(',');
-            lobby.on_call(Caller {
+            startup_state.on_call(Caller {
                 cluster: cluster.0,
                 member: member.0,
                 peer_urls: urls
@@ -116,9 +119,9 @@ pub async fn serve_lobby(incoming: &mut BoxStream<'static, io::Result<IncomingCo
                     .collect(),
             });
         }
-        (lobby.nonce(), lobby.heard())
+        (startup_state.nonce(), startup_state.heard())
     };
-    serve_without_member(incoming, || lobby.is_empty(), respond).await;
+    serve_without_member(incoming, || startup_state.is_empty(), respond).await;
 }
 
 /// `respond` gets the headers of each request, and returns the nonce and the clusters that have called. Unless `is_open`,

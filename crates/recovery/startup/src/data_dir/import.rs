@@ -55,23 +55,12 @@ impl Database {
     fn cluster(&self) -> Result<Cluster> {
         let path = &self.path;
         let rows = self.reader.member_rows().at(path)?;
-        let mut members = Vec::new();
-        let mut removed = Vec::new();
-        for op in rows.ops() {
-            if let Op::Put(_, key, value) = op {
-                let list = if value.is_empty() {
-                    &mut removed
-                } else {
-                    &mut members
-                };
-                list.push((key.clone(), value.clone()));
-            }
-        }
-        // After a restore by etcd 3.4, a member can have the ID of one that the old cluster had removed.
-        removed.retain(|(id, _)| members.iter().all(|(member, _)| member[1..] != id[1..]));
+        let members = rows.ops().iter().filter_map(|op| match op {
+            Op::Put(_, key, value) => Some((key.clone(), value.clone())),
+            _ => None,
+        });
         let version = self.reader.get("cluster", b"clusterVersion").at(path)?;
-        let version = version.map(|version| ("cluster/version".into(), version.into()));
-        Cluster::load(ClusterId(0), members.into_iter().chain(removed), version).at(path)
+        Cluster::load_from_etcd(members.collect(), version.map(Into::into)).at(path)
     }
 
     /// Reads all pages, because etcd stores and sends them without checksums.
@@ -99,15 +88,10 @@ impl Database {
             configuration: configuration_of(members.iter()).encode().into(),
         };
         applied.store(&mut rows, true);
-        for row in Cluster::from_members(ClusterId(0), members).rows() {
+        let cluster =
+            Cluster::from_members(ClusterId(0), members).with_removed(membership.removed.iter().copied());
+        for row in cluster.rows() {
             rows.put(ColumnFamily::Members, row.key, row.value.unwrap_or_default());
-        }
-        for id in &membership.removed {
-            rows.put(
-                ColumnFamily::Members,
-                [&b"r"[..], &id.0.to_be_bytes()].concat(),
-                "",
-            );
         }
         let reader = self.reader.observed(log_progress("importing"));
         reader
@@ -181,7 +165,7 @@ impl Import {
 pub(crate) fn explain(layout: &Layout, error: Error) -> Error {
     let cause = match error {
         Error::InUse(_) => "another process uses it: stop that etcd first".to_owned(),
-        Error::Failed(cause) | Error::DiskFull(cause) => cause,
+        error => error.to_string(),
     };
     Error::Failed(format!(
         "cannot import etcd's database {}: {cause}. etcd can still start on this directory; if the error remains, take \

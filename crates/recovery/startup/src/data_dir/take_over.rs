@@ -125,7 +125,7 @@ fn check_usable(layout: &Layout, open_store: &StoreOpener) -> Result<()> {
         log.contents().marker.term,
     );
     if applied > last || (applied < first.min(log.inspection.replayable_from) && !snapshot.is_dir()) {
-        fail!(
+        fail!(crate::Cause::Mismatch;
             "log and store do not match: the store is at index {applied}, but the log has the entries from {} to {last}. \
              Nothing was forced; continue from another member, or start without --force-new-cluster beside the others",
             first + 1

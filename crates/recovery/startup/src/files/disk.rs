@@ -137,7 +137,7 @@ impl Disk {
             false => self.write_unfinished(to, |file| io::copy(&mut File::open(from)?, file).map(drop))?,
         };
         match to.try_exists().at(to)? {
-            true => Err(io::ErrorKind::AlreadyExists).at(to),
+            true => Err(io::Error::from(io::ErrorKind::AlreadyExists)).at(to),
             false => self.rename(&copy, to),
         }
     }

@@ -1,8 +1,6 @@
 //! Errors. Each message names the cause, and the next step where there is one.
 
-use std::any::Any;
-use std::fmt::Display;
-use std::io::{self, ErrorKind};
+use crate::{Cause, Fault};
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
@@ -27,13 +25,30 @@ pub enum Error {
     /// The contents do not allow the operation, or cannot be read or written.
     #[error("{0}")]
     Failed(String),
+    /// Like `Failed`, with a cause that has a remedy.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Fault(Fault),
+}
+
+impl From<Fault> for Error {
+    fn from(fault: Fault) -> Error {
+        match fault.cause {
+            None => Error::Failed(fault.message),
+            Some(Cause::DiskFull) => Error::DiskFull(fault.message),
+            Some(_) => Error::Fault(fault),
+        }
+    }
 }
 
 /// Result of an operation on a data directory.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Returns from the function with [`Error::Failed`].
+/// Returns from the function with [`Error::Failed`], or with the [`Cause`] before a semicolon.
 macro_rules! fail {
+    ($cause:path; $($text:tt)*) => {
+        return Err($crate::Fault::new($cause, format!($($text)*)).into())
+    };
     ($($text:tt)*) => {
         return Err($crate::files::Error::Failed(format!($($text)*)))
     };
@@ -43,10 +58,11 @@ pub(crate) use fail;
 /// Describes a log that cannot be read, with the error of the operating system.
 pub(crate) fn unreadable_log(dir: &Path, error: &wal::Error) -> Error {
     let cause = std::error::Error::source(error).map_or(String::new(), |cause| format!(": {cause}"));
-    Error::Failed(format!(
-        "cannot open the raft log in {}: {error}{cause}",
-        dir.display()
-    ))
+    Fault::of(
+        error,
+        format!("cannot open the raft log in {}: {error}{cause}", dir.display()),
+    )
+    .into()
 }
 
 /// Adds the file concerned to an error.
@@ -54,14 +70,8 @@ pub(crate) trait At<T> {
     fn at(self, path: &Path) -> Result<T>;
 }
 
-impl<T, E: Display + Any> At<T> for Result<T, E> {
+impl<T, E: std::error::Error + 'static> At<T> for Result<T, E> {
     fn at(self, path: &Path) -> Result<T> {
-        self.map_err(|error| {
-            let message = format!("{}: {error}", path.display());
-            match (&error as &dyn Any).downcast_ref().map(io::Error::kind) {
-                Some(ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Error::DiskFull(message),
-                _ => Error::Failed(message),
-            }
-        })
+        self.map_err(|error| Fault::of(&error, format!("{}: {error}", path.display())).into())
     }
 }

@@ -14,6 +14,14 @@ pub const EMPTY_REVISION: i64 = 1;
 /// Recorded directories: more members than a cluster has in its life.
 const DIRECTORIES_MAX: usize = 4096;
 
+/// The number in a [`model::ClusterId`], as it is stored and sent.
+type ClusterNumber = u64;
+/// The number in a [`model::MemberId`], as it is stored and sent.
+type MemberNumber = u64;
+/// A random number that a data directory gets at its first start. A member that has lost its data returns with the same
+/// member ID, but with another one of these.
+type DirectoryId = u64;
+
 /// Identity of a founding. Its text is 32 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
@@ -37,7 +45,7 @@ pub struct Ballot {
     /// Number of the attempt; 0 before the first.
     pub round: u64,
     /// Directory of the proposer. Its member ID could return without its promises.
-    pub directory: u64,
+    pub directory: DirectoryId,
 }
 
 /// An ID that was proposed in a ballot.
@@ -48,18 +56,18 @@ pub struct Proposal {
     /// The ID.
     pub id: FoundingId,
     /// Directories of the members whose promises the proposal relies on, by member ID.
-    pub founders: BTreeMap<u64, u64>,
+    pub founders: BTreeMap<MemberNumber, DirectoryId>,
 }
 
 /// The state of a member that must be durable before another member sees it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Record {
     /// etcd's cluster ID.
-    pub cluster: u64,
+    pub cluster: ClusterNumber,
     /// etcd's member ID.
-    pub member: u64,
+    pub member: MemberNumber,
     /// Random number of this data directory.
-    pub directory: u64,
+    pub directory: DirectoryId,
     /// The founding, as far as it is known.
     pub stage: Stage,
     /// Revision with which the founding began. Higher than [`EMPTY_REVISION`] after a restore.
@@ -67,9 +75,9 @@ pub struct Record {
     /// Whether the log has had entries of a leader.
     pub has_history: bool,
     /// Directories of the present and former members of this founding, by member ID.
-    pub directories: BTreeMap<u64, u64>,
+    pub directories: BTreeMap<MemberNumber, DirectoryId>,
     /// Peer URLs of the voters, so that they can be asked before the store is opened.
-    pub voters: BTreeMap<u64, Vec<String>>,
+    pub voters: BTreeMap<MemberNumber, Vec<String>>,
     /// Highest ballot seen.
     pub promised: Ballot,
     /// Last accepted proposal.
@@ -101,9 +109,9 @@ impl Record {
     })]
     pub fn at_start(
         stored: Option<Record>,
-        (cluster, member): (u64, u64),
+        (cluster, member): (ClusterNumber, MemberNumber),
         start: Start<'_>,
-        random: u64,
+        random: DirectoryId,
     ) -> Record {
         let new = |stage| Record {
             cluster,

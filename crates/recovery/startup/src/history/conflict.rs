@@ -28,7 +28,7 @@ pub(crate) enum Conflict {
     /// An operator has forced or restored a new cluster without it.
     Replaced(Vec<String>),
     /// It has begun a history of its own in the place of a member whose cluster kept working.
-    Usurper(Vec<String>),
+    SecondCluster(Vec<String>),
     /// An operator has kept the other history.
     Dropped(Vec<String>),
     /// An operator has promoted a standby site without it.
@@ -227,7 +227,7 @@ fn displaced(evidence: &Evidence<'_>) -> Option<Conflict> {
             && !own.has_moved()
             && own.is_foreign_to(other)
     })?;
-    Some(Conflict::Usurper(evidence.urls_of(quorum)))
+    Some(Conflict::SecondCluster(evidence.urls_of(quorum)))
 }
 
 /// Returns whether a member has just begun empty and alone, at an address where a working cluster awaits an initial member.
@@ -312,7 +312,7 @@ impl Conflict {
         match self {
             _ if own.record().is_empty() => None,
             Conflict::Replaced(urls)
-            | Conflict::Usurper(urls)
+            | Conflict::SecondCluster(urls)
             | Conflict::Dropped(urls)
             | Conflict::Promoted(urls) => Some(urls),
             Conflict::Follows(_) => None,

@@ -4,7 +4,7 @@ use super::absences::{Absences, Finding};
 use super::profile::{Profile, overlap};
 use super::promotion;
 use super::witness::{RoundTrip, examine};
-use crate::lobby::CALLERS_MAX;
+use crate::startup_state::CALLERS_MAX;
 use crate::{AuthorityBug, StartBug};
 use seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};

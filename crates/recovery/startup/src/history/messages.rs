@@ -58,7 +58,7 @@ impl Conflict {
                  without the data directory {dir}. {choice}",
                 urls.join(", ")
             ),
-            Conflict::Usurper(urls) => format!(
+            Conflict::SecondCluster(urls) => format!(
                 "this member has diverged: the data directory {dir} has a history of its own, but the cluster at {} has \
                  other data and lists this address as its member. {choice}",
                 urls.join(", ")

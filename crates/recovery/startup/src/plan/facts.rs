@@ -8,7 +8,7 @@ use crate::history::{
     Absences, Founders, History, Kept, Objection, Profile, Promotion, RoundTrip, Superseded, examine,
     token_digest,
 };
-use crate::lobby::CALLERS_MAX;
+use crate::startup_state::CALLERS_MAX;
 use crate::{Answer, AuthorityBug, Caller, Initial, Restored, Settings};
 use membership::Member;
 use model::MemberId;

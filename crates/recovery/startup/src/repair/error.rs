@@ -1,6 +1,6 @@
 //! Errors of a repair.
 
-use std::fmt::Display;
+use crate::Fault;
 use std::path::Path;
 use thiserror::Error;
 
@@ -14,6 +14,19 @@ pub enum Error {
     /// This member's files cannot be read or changed. The next start repeats the step.
     #[error("{0}")]
     Local(String),
+    /// Like `Local`, with a cause that has a remedy.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Fault(Fault),
+}
+
+impl From<Fault> for Error {
+    fn from(fault: Fault) -> Error {
+        match fault.cause {
+            None => Error::Local(fault.message),
+            Some(_) => Error::Fault(fault),
+        }
+    }
 }
 
 /// Result of a step of a repair.
@@ -24,14 +37,14 @@ pub(crate) trait At<T> {
     fn at(self, path: impl AsRef<Path>) -> Result<T>;
 }
 
-impl<T, E: Display> At<T> for Result<T, E> {
+impl<T, E: std::error::Error + 'static> At<T> for Result<T, E> {
     fn at(self, path: impl AsRef<Path>) -> Result<T> {
-        self.map_err(|error| Error::Local(format!("{}: {error}", path.as_ref().display())))
+        self.map_err(|error| Fault::of(&error, format!("{}: {error}", path.as_ref().display())).into())
     }
 }
 
 impl From<crate::files::Error> for Error {
     fn from(error: crate::files::Error) -> Error {
-        Error::Local(error.to_string())
+        Fault::of(&error, &error).into()
     }
 }

@@ -10,7 +10,7 @@ use crate::history::{
     Descent, History, Kept, Origin, Profile, Promotion, Superseded, load, load_hints, overlap, unnamed,
 };
 use crate::plan::{Directory, Empty, Entry, Stored};
-use crate::{Settings, repair};
+use crate::{Cause, Settings, repair};
 use lineage::{Branch, Lineage};
 use model::{ClusterId, MemberId};
 use std::path::Path;
@@ -47,7 +47,7 @@ fn read_log_since(dir: &Path, alone_until: u64) -> Result<Option<Logged>> {
         && let Some(reason) =
             repair::lost_history(&wal::Disk::open(dir).at(dir)?, log, alone_until).map_err(failed)?
     {
-        fail!(
+        fail!(Cause::Damage;
             "the raft log in {} is corrupt: {reason}. Nothing was changed. To rebuild this member from the \
              others, {REJOIN}. If there is no other member, restore it from a backup",
             dir.display()

@@ -1,10 +1,11 @@
 //! Carries out the steps of a start.
 
 mod directory;
+mod failure_text;
 pub(crate) mod force_request;
 mod repairs;
 
-pub use repairs::begin_repair;
+pub use repairs::{begin_repair, begin_repair_after};
 
 use crate::Refusal;
 use crate::data_dir::{DataDir, Identity, NewMember, Owned, Staging, handoff};
@@ -15,7 +16,7 @@ use crate::plan::replica::RAISE_LIMIT;
 use crate::plan::{Directory, Entry, Facts, Step, find_hints, next_step};
 use crate::supervisor::{Recorded, yield_to};
 use crate::{
-    Activity, Addition, Answer, Environment, Error, Lobby, Network, NewReplica, Restored, Settings,
+    Activity, Addition, Answer, Environment, Error, Network, NewReplica, Restored, Settings, StartupState,
     Supervisor,
 };
 use force_request::ForceState;
@@ -64,6 +65,16 @@ pub async fn start(
     environment: &mut dyn Environment,
     repair_delay: Duration,
 ) -> Result<Started, Error> {
+    let started = start_keeping_cause(settings, environment, repair_delay).await;
+    started.map_err(Error::without_cause)
+}
+
+/// Like [`start`], but [`Cause::of`](crate::Cause::of) knows the cause of its error.
+pub async fn start_keeping_cause(
+    settings: &Settings,
+    environment: &mut dyn Environment,
+    repair_delay: Duration,
+) -> Result<Started, Error> {
     handoff::check_no_swap(&settings.data_dir)?;
     let (configured, mut force) = (settings, ForceState::load(&settings.layout())?);
     let settings = &Settings {
@@ -78,7 +89,7 @@ pub async fn start(
         nonce: environment.random() as u64,
         environment,
         facts: Facts::new(Directory::Damaged),
-        lobby: Lobby::default(),
+        startup_state: StartupState::default(),
         opened: None,
         locked: None,
         staging: None,
@@ -143,7 +154,7 @@ struct Run<'a> {
     process: u64,
     nonce: u64,
     facts: Facts,
-    lobby: Lobby,
+    startup_state: StartupState,
     /// Time at which the ports were opened.
     opened: Option<Instant>,
     /// The data directory, unless `staging` has its lock.
@@ -173,7 +184,7 @@ impl Run<'_> {
         }
         if self.opened.is_none() {
             self.environment
-                .listen(self.lobby.clone())
+                .listen(self.startup_state.clone())
                 .map_err(Error::Failed)?;
             self.opened = Some(Instant::now());
         }
@@ -200,8 +211,8 @@ impl Run<'_> {
     fn refresh(&mut self) -> Result<(), Error> {
         let facts = &mut self.facts;
         let elapsed = self.opened.map_or(Duration::ZERO, |opened| opened.elapsed());
-        facts.advance(elapsed, self.lobby.take_calls(), self.settings);
-        self.lobby.set_unrelated(facts.unrelated());
+        facts.advance(elapsed, self.startup_state.take_calls(), self.settings);
+        self.startup_state.set_unrelated(facts.unrelated());
         if !facts.answers.is_empty() {
             facts.disagrees_since = facts
                 .is_disputed()
@@ -210,7 +221,7 @@ impl Run<'_> {
         let has_cluster = facts.running().next().is_some();
         let met = find_hints(self.settings, facts);
         let Directory::Empty(empty) = &mut facts.directory else {
-            self.lobby.close();
+            self.startup_state.close();
             return Ok(());
         };
         // The response has one number: the nonce for a leader, or the digest of a restore for the other founders.
@@ -218,7 +229,7 @@ impl Run<'_> {
             _ if has_cluster || !(self.settings.restore_on_start && empty.is_blank) => Some(self.nonce),
             restored => restored.as_ref().map(|(_, restored)| restored.digest()),
         };
-        self.lobby
+        self.startup_state
             .publish(number, facts.callers.keys().map(|(cluster, _)| *cluster));
         if !met.is_subset(&empty.hints) {
             empty.hints.extend(met);
@@ -261,7 +272,7 @@ impl Run<'_> {
     async fn restore(&mut self, founder: NewMember) -> Result<(), Error> {
         self.environment.report(Activity::Restoring);
         self.locked = None;
-        self.lobby
+        self.startup_state
             .publish(None, self.facts.callers.keys().map(|(cluster, _)| *cluster));
         let staging = match self.staging.take() {
             Some(staging) => staging,
@@ -345,7 +356,7 @@ impl Run<'_> {
             self.settings.peer_urls.join(",")
         );
         sleep(crate::founding::LISTEN_TIME).await;
-        while self.lobby.take_calls().is_empty() {
+        while self.startup_state.take_calls().is_empty() {
             if Instant::now() > deadline {
                 return Err(Error::Failed(reason));
             }
@@ -431,7 +442,7 @@ impl Run<'_> {
         }
         log_entry(settings, &entry, identity);
         warn_of_other_address(settings, &entry, identity.member, &history.members);
-        self.lobby.close();
+        self.startup_state.close();
         self.discard_staging()?;
         self.environment.report(Activity::Reading);
         let (is_forced, is_new) = (

@@ -1,12 +1,13 @@
 //! Begins a repair after a failure, and completes it with the store of another member.
 
 use super::directory;
+use super::failure_text::cause_in_text;
 use crate::data_dir::{Identity, StoreOpener};
 use crate::files::blocking::blocking;
 use crate::founding::{self, Record};
 use crate::history::History;
 use crate::repair::{self, Damage, MemberFiles, Part, Repair, ShortLog};
-use crate::{Activity, Answer, Environment, Error, Fetched, Network, Settings, StartBug};
+use crate::{Activity, Answer, Cause, Environment, Error, Fault, Fetched, Network, Settings, StartBug};
 use futures::future::join_all;
 use model::{ClusterId, MemberEvent, MemberId};
 use seeded_bugs::seeded_bug;
@@ -21,7 +22,6 @@ use tracing::{error, info, warn};
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
-const MISMATCH: &str = "log and store do not match";
 
 /// Begins a repair if a member has failed because of damage, and a repair is possible. Returns whether it did. `known`
 /// is the damage that the node has found, `failure` the text of the error, and `now` the time in seconds since 1970.
@@ -31,7 +31,19 @@ pub fn begin_repair(
     (known, failure): (Option<Damage>, &str),
     now: u64,
 ) -> Result<bool, Error> {
-    if !may_repair(settings) || (known.is_none() && !suggests_damage(failure)) || !is_quorates(settings) {
+    begin_repair_after(settings, open_store, (known, cause_in_text(failure)), now)
+}
+
+/// Like [`begin_repair`], with the cause of the failure in place of its text.
+pub fn begin_repair_after(
+    settings: &Settings,
+    open_store: &StoreOpener,
+    (known, cause): (Option<Damage>, Option<Cause>),
+    now: u64,
+) -> Result<bool, Error> {
+    // Only a sign of damage justifies reading all files.
+    let is_suspect = known.is_some() || matches!(cause, Some(Cause::Damage | Cause::Mismatch));
+    if !may_repair(settings) || !is_suspect || !is_quorates(settings) {
         return Ok(false);
     }
     let layout = settings.layout();
@@ -53,7 +65,7 @@ pub fn begin_repair(
         return Ok(false);
     };
     let is_alone = known_sources(settings, founding.as_ref()).is_empty();
-    if is_alone && !failure.contains(MISMATCH) {
+    if is_alone && cause != Some(Cause::Mismatch) {
         return Ok(false);
     }
     let files = MemberFiles::new(
@@ -94,13 +106,6 @@ fn may_repair(settings: &Settings) -> bool {
     settings.auto_repair && !is_forced
 }
 
-/// Returns whether an error justifies reading all files. The layers in between keep only the texts of errors.
-fn suggests_damage(failure: &str) -> bool {
-    // fjall reports only the last word after a failed compaction.
-    let signs = ["is corrupt", MISMATCH, "Poisoned"];
-    signs.iter().any(|sign| failure.contains(sign))
-}
-
 /// Returns whether the data directory has no database of etcd, which could be newer than the store.
 fn is_quorates(settings: &Settings) -> bool {
     match std::fs::File::open(settings.layout().database()) {
@@ -111,9 +116,8 @@ fn is_quorates(settings: &Settings) -> bool {
 
 fn lock_log(settings: &Settings) -> Result<wal::Disk, Error> {
     wal::Disk::open(&settings.layout().wal).map_err(|error| {
-        Error::Failed(format!(
-            "cannot open the raft log; check --wal-dir and its mount: {error}"
-        ))
+        let message = format!("cannot open the raft log; check --wal-dir and its mount: {error}");
+        Error::Fault(Fault::of(&error, message))
     })
 }
 
@@ -139,9 +143,10 @@ pub(crate) async fn complete(
 ) -> Result<(), Error> {
     let completed = try_complete(settings, environment, network, delay).await;
     completed.map_err(|error| match error {
-        Error::Failed(cause) => {
-            Error::Failed(format!("the repair failed; the next start continues it: {cause}"))
-        }
+        Error::Failed(_) | Error::Fault(_) => Error::Fault(Fault::of(
+            &error,
+            format!("the repair failed; the next start continues it: {error}"),
+        )),
         error => error,
     })
 }

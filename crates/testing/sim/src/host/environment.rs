@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use startup::data_dir::{Disk, KnownMembers, NewMember, Staging, StoreOpener};
 use startup::founding::Stage;
 use startup::{
-    Addition, Answer, Caller, Environment, Fetched, Initial, Lobby, Network, NewReplica, Profile, Restored,
-    repair,
+    Addition, Answer, Caller, Environment, Fetched, Initial, Network, NewReplica, Profile, Restored,
+    StartupState, repair,
 };
 use std::path::Path;
 use std::sync::Arc;
@@ -83,7 +83,7 @@ pub struct Surroundings {
     pub clock: Arc<SkewedClock>,
     pub requests: Requests,
     /// `None` while the ports are closed.
-    pub lobby: Arc<Mutex<Option<Lobby>>>,
+    pub startup_state: Arc<Mutex<Option<StartupState>>>,
 }
 
 #[async_trait(?Send)]
@@ -113,8 +113,8 @@ impl Environment for Surroundings {
         Arc::new(self.requests.clone())
     }
 
-    fn listen(&mut self, lobby: Lobby) -> Result<(), String> {
-        *self.lobby.lock() = Some(lobby);
+    fn listen(&mut self, startup_state: StartupState) -> Result<(), String> {
+        *self.startup_state.lock() = Some(startup_state);
         Ok(())
     }
 

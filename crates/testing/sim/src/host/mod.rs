@@ -22,7 +22,7 @@ use archive::Archive;
 use membership::ReplacementPolicy;
 use node::{Bootstrap, Handle, MemberReplacer};
 use parking_lot::Mutex;
-use startup::{Error, Lobby, Settings, Started};
+use startup::{Error, Fault, Settings, Started, StartupState};
 use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -92,7 +92,7 @@ pub struct Starting {
     future: Pin<Box<dyn Future<Output = Result<Started, Error>>>>,
     runtime: Runtime,
     now: Nanos,
-    pub lobby: Arc<Mutex<Option<Lobby>>>,
+    pub startup_state: Arc<Mutex<Option<StartupState>>>,
 }
 
 /// The parts of a running process beside its node.
@@ -186,17 +186,17 @@ impl Host {
             crashes: self.crashes.clone(),
             clock: self.clock.clone(),
             requests: self.requests.clone(),
-            lobby: Arc::default(),
+            startup_state: Arc::default(),
         };
         let settings = self.settings(config);
         self.started_at = now;
         let is_decided = self.volume.dir.join("member/restoring/decided").exists();
         self.was_blank = !is_decided && !wal::Wal::exists(&self.volume.wal).unwrap_or(true);
         self.starting = Some(Starting {
-            lobby: surroundings.lobby.clone(),
-            future: Box::pin(
-                async move { startup::start(&settings, &mut surroundings, Duration::ZERO).await },
-            ),
+            startup_state: surroundings.startup_state.clone(),
+            future: Box::pin(async move {
+                startup::start_keeping_cause(&settings, &mut surroundings, Duration::ZERO).await
+            }),
             runtime: Builder::new_current_thread()
                 .enable_time()
                 .start_paused(true)
@@ -268,9 +268,7 @@ impl Host {
                 .and_then(|_| Archive::new(&options.registry).ok().map(Arc::new));
             options.archive = archive.clone().map(archive_source::log_archive);
         });
-        let process = &*self
-            .process
-            .insert(running.map_err(|error| Error::Failed(error.to_string()))?);
+        let process = &*self.process.insert(running.map_err(Error::Fault)?);
         self.volume
             .save_log()
             .map_err(|error| Error::Failed(error.to_string()))?;
@@ -322,8 +320,11 @@ impl Host {
             Some(Err(_)) if process.node.damage().is_some() => {
                 Some(Error::Failed("the store is corrupt".to_owned()))
             }
-            Some(Err(error)) => Some(Error::Failed(format!("the node stopped: {error}"))),
-            None => ready(member.started.supervisor.failed()).or_else(|| {
+            Some(Err(error)) => Some(Error::Fault(Fault::of(
+                &error,
+                format!("the node stopped: {error}"),
+            ))),
+            None => ready(member.started.supervisor.failed_keeping_cause()).or_else(|| {
                 let damage = ready(process.node.needs_repair())?;
                 Some(Error::Failed(format!("the store is corrupt: {}", damage.reason)))
             }),

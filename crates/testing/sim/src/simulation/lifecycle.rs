@@ -8,7 +8,7 @@ use crate::oracle::{Check, Violation, text};
 use crate::world::time::{MILLI, Nanos, SECOND};
 use crate::world::transport::{Endpoint, Message};
 use model::pb::etcdserverpb as pb;
-use startup::{Error, Refusal, Started};
+use startup::{Cause, Error, Refusal, Started};
 
 impl Simulation {
     pub(super) fn add_host(&mut self) -> std::io::Result<usize> {
@@ -184,7 +184,9 @@ impl Simulation {
         let names_flip = (host.volume.flipped.as_ref()).is_some_and(|flip| message.contains(&flip.name));
         let is_expected = match error {
             Error::Removed => true,
-            Error::Failed(_) => lost_power || host.may_fail || host.volume.is_damaged() || names_flip,
+            Error::Failed(_) | Error::Fault(_) => {
+                lost_power || host.may_fail || host.volume.is_damaged() || names_flip
+            }
             // An added member can find no other one, or only one that lags.
             Error::Refused(Refusal::NoCluster | Refusal::NotListed, _) => host.flags.is_existing,
             _ => false,
@@ -202,7 +204,8 @@ impl Simulation {
         let host = &self.hosts[number];
         host.crashes.settle();
         let settings = host.settings(&self.config);
-        if startup::begin_repair(&settings, &host.volume.opener(), (damage, &message), 0).map_err(text)? {
+        let failure = (damage, Cause::of(error));
+        if startup::begin_repair_after(&settings, &host.volume.opener(), failure, 0).map_err(text)? {
             self.start_in(number, 50 * MILLI);
             self.note_damage(number, false)?;
         }

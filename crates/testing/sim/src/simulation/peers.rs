@@ -127,11 +127,12 @@ impl Simulation {
                 drop(response.send(own.filter(|_| !loses_response)));
             }),
             Request::Admit(nonce, response) => {
-                let lobby = self.hosts[from]
+                let startup_state = self.hosts[from]
                     .starting
                     .as_ref()
-                    .and_then(|it| it.lobby.lock().clone());
-                let is_verified = lobby.is_some_and(|lobby| lobby.nonce() == Some(nonce));
+                    .and_then(|it| it.startup_state.lock().clone());
+                let is_verified =
+                    startup_state.is_some_and(|startup_state| startup_state.nonce() == Some(nonce));
                 let has_token = self.hosts[from].flags.token == host.flags.token;
                 let replacer = member
                     .replacer
@@ -182,21 +183,28 @@ impl Simulation {
     }
 
     fn answer_without_node(&self, to: usize, request: Request) {
-        let lobby = self.hosts[to]
+        let startup_state = self.hosts[to]
             .starting
             .as_ref()
-            .and_then(|it| it.lobby.lock().clone());
-        let is_closed = lobby.is_none();
-        let lobby = lobby.filter(|lobby| lobby.is_empty());
-        let note = |caller: Option<Caller>| lobby.as_ref().zip(caller).map(|(lobby, it)| lobby.on_call(it));
+            .and_then(|it| it.startup_state.lock().clone());
+        let is_closed = startup_state.is_none();
+        let startup_state = startup_state.filter(|startup_state| startup_state.is_empty());
+        let note = |caller: Option<Caller>| {
+            startup_state
+                .as_ref()
+                .zip(caller)
+                .map(|(startup_state, it)| startup_state.on_call(it))
+        };
         match request {
             Request::Connect(response) => drop(response.send(is_closed)),
             Request::Probe(caller, response) => {
                 note(caller);
-                drop(response.send(lobby.map_or(Answer::Silent, |lobby| Answer::Empty {
-                    nonce: lobby.nonce(),
-                    was_called: !lobby.heard().is_empty(),
-                })));
+                drop(response.send(
+                    startup_state.map_or(Answer::Silent, |startup_state| Answer::Empty {
+                        nonce: startup_state.nonce(),
+                        was_called: !startup_state.heard().is_empty(),
+                    }),
+                ));
             }
             Request::Exchange(other, response) => {
                 note(other.caller());

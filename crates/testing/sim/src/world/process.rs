@@ -94,14 +94,14 @@ impl NodeSetup {
         config: &SimConfig,
         outbox: &Outbox,
         adapt: impl FnOnce(&mut Options),
-    ) -> node::Result<Process> {
+    ) -> Result<Process, startup::Fault> {
         let local = self.clock.set(now);
         let transport = SimTransport::new(self.host, outbox.clone(), self.incarnation);
         let runtime = Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
             .build()
-            .map_err(|error| node::Error::Fault(error.to_string()))?;
+            .map_err(startup::Fault::other)?;
         let stores = self.stores.clone();
         let mut options = Options {
             wal_files: Some(Arc::new(self.disk.clone())),
@@ -142,7 +142,7 @@ impl NodeSetup {
         let started = {
             let _guard = runtime.enter();
             adapt(&mut options);
-            Handle::start_single_threaded(options)
+            Handle::launch_single_threaded(options)
         };
         let (node, parts) = started?;
         node.raft().set_one_round_trip(!config.is_older(self.host));
@@ -221,8 +221,8 @@ impl Process {
     }
 
     /// Returns the result with which the process has stopped, or `None` while it is running.
-    pub fn outcome(&self) -> Option<node::Result<()>> {
-        let stopped = pin!(self.node.stopped());
+    pub fn outcome(&self) -> Option<Result<(), startup::Fault>> {
+        let stopped = pin!(self.node.stopped_keeping_cause());
         match stopped.poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(reason) => Some(reason),
             Poll::Pending => None,

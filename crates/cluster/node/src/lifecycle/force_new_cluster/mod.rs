@@ -7,14 +7,14 @@
 //! The promotion of a standby does the same, but raises the revision, and keeps the other replicas of its site. They get
 //! these entries like any others, so they need no snapshot.
 
-use crate::{Error, Result, SiteBug};
+use crate::SiteBug;
 use membership::{Change, Cluster, Member, SiteChange};
 use model::{MemberId, Revision};
 use prost::Message;
 use raft_engine::ChangeKind;
 use raft_engine::consensus::HardState;
 use seeded_bugs::seeded_bug;
-use startup::Promotion;
+use startup::{Fault, Promotion};
 use std::collections::BTreeSet;
 use wal::{Record, Recovered, Wal};
 
@@ -60,8 +60,8 @@ pub(crate) fn force_single_voter(
     cluster: &Cluster,
     promotion: Option<&Promotion>,
     lowest: Option<Revision>,
-) -> Result<()> {
-    let unreadable = || Error::Fault("the WAL contains no readable hard state".to_owned());
+) -> Result<(), Fault> {
+    let unreadable = || Fault::other("the WAL contains no readable hard state");
     let state = HardState::decode(recovered.hard_state.clone()).ok_or_else(unreadable)?;
     let committed = state.commit.max(recovered.marker.index);
     // This member could not continue after its own removal.
@@ -124,7 +124,7 @@ pub(crate) fn force_single_voter(
     group.push(Record::State(&state));
     wal.append(&group)
         .and_then(|()| wal.sync())
-        .map_err(|error| Error::Fault(error.to_string()))
+        .map_err(|error| Fault::of(&error, &error))
 }
 
 /// Returns the changes of a promotion. The replicas are demoted before any removal, because the log may end with the

@@ -20,7 +20,7 @@ pub struct Caller {
 
 /// The state of a starting process. Clones share it.
 #[derive(Clone, Default, Debug)]
-pub struct Lobby(Arc<Mutex<State>>);
+pub struct StartupState(Arc<Mutex<State>>);
 
 #[derive(Default, Debug)]
 struct State {
@@ -32,7 +32,7 @@ struct State {
     calls: BTreeMap<(u64, u64), Caller>,
 }
 
-impl Lobby {
+impl StartupState {
     /// Returns whether the process has no data. Otherwise it closes connections, so that callers do not wait.
     pub fn is_empty(&self) -> bool {
         self.0.lock().is_empty

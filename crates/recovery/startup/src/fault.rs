@@ -1,0 +1,190 @@
+//! The cause of a failed start or of a stop, which decides about a repair and about the advice.
+
+use seeded_bugs::seeded_bug;
+use std::error::Error;
+use std::fmt::Display;
+use std::io;
+use storage::ErrorKind;
+
+seeded_bugs::declare! {
+    /// Bugs that lose the cause of a failed start, which the simulator must find.
+    #[non_exhaustive]
+    pub enum CauseBug {
+        /// A corrupt log counts as any other failure.
+        DamagedLogOverlooked,
+        /// A log that ends before its store counts as any other failure.
+        MismatchOverlooked,
+    }
+}
+
+/// The reason for a failure, as far as it has a remedy.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Cause {
+    /// The store or the log seems damaged. A diagnosis reads all files before anything is replaced.
+    Damage,
+    /// The log and the store end at positions that do not fit together.
+    Mismatch,
+    /// The disk is full, or its quota is used up.
+    DiskFull,
+    /// The process may not use a file.
+    PermissionDenied,
+}
+
+/// A local failure that keeps its cause, while the layers above add to its message.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct Fault {
+    /// `None` if no remedy is known.
+    pub cause: Option<Cause>,
+    /// The text for the operator.
+    pub message: String,
+}
+
+impl Fault {
+    /// Returns a fault with a known cause.
+    pub fn new(cause: Cause, message: impl Display) -> Fault {
+        Fault {
+            cause: Some(cause),
+            message: message.to_string(),
+        }
+    }
+
+    /// Returns a fault with the cause of `error`.
+    pub fn of(error: &(dyn Error + 'static), message: impl Display) -> Fault {
+        Fault {
+            cause: Cause::of(error),
+            message: message.to_string(),
+        }
+    }
+
+    /// Returns a fault without a remedy.
+    pub fn other(message: impl Display) -> Fault {
+        Fault {
+            cause: None,
+            message: message.to_string(),
+        }
+    }
+}
+
+impl Cause {
+    /// Returns the cause of an error, or of the first of its sources that has one.
+    pub fn of(error: &(dyn Error + 'static)) -> Option<Cause> {
+        std::iter::successors(Some(error), |error| (*error).source()).find_map(|error| {
+            of_start(error)
+                .or_else(|| of_log(error))
+                .or_else(|| of_store(error))
+                .or_else(|| of_system(error))
+        })
+    }
+
+    /// Returns the cause in the operating system's message, for errors that have passed an interface with only a text.
+    pub fn of_system_message(text: &str) -> Option<Cause> {
+        of_kind(ErrorKind::of_system_message(text))
+    }
+}
+
+fn of_kind(kind: Option<ErrorKind>) -> Option<Cause> {
+    match kind? {
+        ErrorKind::Damage => Some(Cause::Damage),
+        ErrorKind::DiskFull => Some(Cause::DiskFull),
+        ErrorKind::PermissionDenied => Some(Cause::PermissionDenied),
+        _ => None,
+    }
+}
+
+fn of_start(error: &(dyn Error + 'static)) -> Option<Cause> {
+    use crate::{files, repair};
+    match (error.downcast_ref(), error.downcast_ref(), error.downcast_ref()) {
+        (Some(crate::Error::Fault(fault)), ..)
+        | (_, Some(files::Error::Fault(fault)), _)
+        | (.., Some(repair::Error::Fault(fault))) => fault.cause,
+        (_, Some(files::Error::DiskFull(_)), _) => Some(Cause::DiskFull),
+        _ => error.downcast_ref::<Fault>()?.cause,
+    }
+}
+
+#[seeded_bug(CauseBug::DamagedLogOverlooked, Some(Cause::Damage) => None)]
+#[seeded_bug(CauseBug::MismatchOverlooked, Some(Cause::Mismatch) => None)]
+fn of_log(error: &(dyn Error + 'static)) -> Option<Cause> {
+    match (error.downcast_ref(), error.downcast_ref()) {
+        (Some(wal::Error::Corrupt { .. }), _) => Some(Cause::Damage),
+        (_, Some(raft_engine::Error::Contradiction(_))) => Some(Cause::Mismatch),
+        _ => None,
+    }
+}
+
+fn of_store(error: &(dyn Error + 'static)) -> Option<Cause> {
+    use apply::Error::{Auth, Leases, Members, Meta};
+    // A transparent variant hides its error from the chain of sources.
+    match (error.downcast_ref(), error.downcast_ref(), error.downcast_ref()) {
+        (Some(mvcc::Error::Storage(error)), ..) | (_, Some(backup::Error::Storage(error)), _) => {
+            of_kind(error.kind())
+        }
+        (Some(mvcc::Error::Corrupt(_)), ..)
+        | (_, Some(backup::Error::Corrupt(_)), _)
+        | (.., Some(Auth(_) | Leases(_) | Meta(_) | Members(membership::Error::CorruptRow(_)))) => {
+            Some(Cause::Damage)
+        }
+        _ => of_kind(error.downcast_ref::<storage::Error>()?.kind()),
+    }
+}
+
+fn of_system(error: &(dyn Error + 'static)) -> Option<Cause> {
+    let error = error.downcast_ref::<io::Error>()?;
+    // The chain of sources skips an error within an `io::Error` too.
+    of_kind(ErrorKind::of_io(error)).or_else(|| Cause::of(error.get_ref()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::files::error::At;
+    use std::path::Path;
+
+    /// Returns the cause that remains of an error after all conversions of a start.
+    fn after_start(error: impl Error + 'static) -> Option<Cause> {
+        let error = Err::<(), _>(error)
+            .at(Path::new("the store is corrupt"))
+            .unwrap_err();
+        Cause::of(&crate::Error::from(crate::repair::Error::from(error)))
+    }
+
+    #[test]
+    fn the_cause_outlasts_all_layers() {
+        let engine = |kind| storage::Error::of_kind(kind, "MDB_FAILED");
+        for (kind, cause) in [
+            (ErrorKind::Damage, Cause::Damage),
+            (ErrorKind::DiskFull, Cause::DiskFull),
+            (ErrorKind::PermissionDenied, Cause::PermissionDenied),
+        ] {
+            assert_eq!(after_start(engine(kind)), Some(cause));
+            assert_eq!(after_start(io::Error::other(engine(kind))), Some(cause));
+            assert_eq!(after_start(backup::Error::Storage(engine(kind))), Some(cause));
+            let applied = apply::Error::Keys(engine(kind).into());
+            assert_eq!(
+                after_start(raft_engine::Fault::Machine(applied.into())),
+                Some(cause)
+            );
+        }
+        let full = wal::Error::Io {
+            operation: "write",
+            file: String::new(),
+            source: io::ErrorKind::StorageFull.into(),
+        };
+        assert_eq!(after_start(full), Some(Cause::DiskFull));
+        assert_eq!(after_start(apply::Error::Meta("row")), Some(Cause::Damage));
+        assert_eq!(
+            after_start(raft_engine::Error::Contradiction(String::new())),
+            Some(Cause::Mismatch)
+        );
+    }
+
+    #[test]
+    fn words_in_a_message_or_a_path_are_no_cause() {
+        assert_eq!(
+            after_start(storage::Error::Engine("it is corrupt".to_owned())),
+            None
+        );
+        assert_eq!(after_start(io::Error::other("log and store do not match")), None);
+    }
+}
