@@ -2,8 +2,8 @@
 
 use crate::call::client_version::ClientVersion;
 use crate::call::connection::Connection;
+use crate::call::failover::Failover;
 use crate::call::kv_calls::KvCalls;
-use crate::call::mobility::Mobility;
 use crate::call::response_body::ResponseBody;
 use crate::call::rpc;
 use crate::messages::request_body::RequestSource;
@@ -49,16 +49,16 @@ impl Application for Router {
     }
 
     fn connect(&self, client: Arc<Client>) -> Connection {
-        let mobility = Mobility::new();
+        let failover = Failover::new();
         if self.rpc_thread.shared.more.leader_loss_all_clients {
-            mobility.identify(|| Library::Any);
+            failover.identify(|| Library::Any);
         }
         Connection {
             client,
             rpc_thread: Arc::clone(&self.rpc_thread),
             services: Arc::clone(&self.services),
             version: ClientVersion::default(),
-            mobility: Arc::new(mobility),
+            failover: Arc::new(failover),
         }
     }
 }
@@ -73,9 +73,9 @@ impl Handler for Connection {
         if let Some(name) = self.client.certificate_user() {
             request.extensions_mut().insert(name.clone());
         }
-        if self.client.seat.is_reserved()
+        if self.client.slot.is_reserved()
             && !is_for_operators(request.uri().path())
-            && !Box::pin(self.client.seat.upgrade()).await
+            && !Box::pin(self.client.slot.upgrade()).await
         {
             return too_many_connections(is_call(&request));
         }

@@ -1,7 +1,7 @@
 //! State of the calls of one connection.
 
 use super::client_version::ClientVersion;
-use super::mobility::Mobility;
+use super::failover::Failover;
 use crate::services::Services;
 use crate::shared::rpc_thread::RpcThread;
 use crate::status::rejected;
@@ -18,7 +18,7 @@ pub(crate) struct Connection {
     pub rpc_thread: Arc<RpcThread>,
     pub services: Arc<Services>,
     pub version: ClientVersion,
-    pub mobility: Arc<Mobility>,
+    pub failover: Arc<Failover>,
 }
 
 impl Connection {

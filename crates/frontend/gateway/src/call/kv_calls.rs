@@ -143,7 +143,7 @@ impl KvCalls {
         // Only the services find out whether a client can be sent away.
         if !is_call
             || is_too_large
-            || self.connection.client.seat.is_reserved()
+            || self.connection.client.slot.is_reserved()
             || shared.may_refuse()
             || shared.options.print_headers
         {
@@ -239,15 +239,15 @@ impl DirectCalls for KvCalls {
         {
             return Dispatch::Declined;
         }
-        let mobility = &self.connection.mobility;
-        mobility.identify(|| {
+        let failover = &self.connection.failover;
+        failover.identify(|| {
             let user_agent = head.fields().find(|(name, _)| *name == b"user-agent");
             Library::of(
                 user_agent.map(|(_, value)| value),
                 head.known(Known::ClientApiVersion).is_some(),
             )
         });
-        self.pending.set_patience(mobility.patience(None));
+        self.pending.set_patience(failover.patience(None));
         let (stream, timeout) = (request.stream, head.timeout());
         let mut metrics = RpcMetricsGuard::start(Arc::clone(&self.connection.rpc_thread), method, || {
             head.known(Known::TraceParent)

@@ -51,7 +51,7 @@ impl KvCalls {
     ) {
         let shared = &self.connection.rpc_thread.shared;
         call.metrics.conclude(result.as_ref().err());
-        if result.as_ref().is_err_and(refusal::is_refusal) && self.connection.mobility.may_return() {
+        if result.as_ref().is_err_and(refusal::is_refusal) && self.connection.failover.may_return() {
             let (now, waited) = (Instant::now(), call.metrics.started.elapsed());
             let signature = CallSignature {
                 address: self.connection.client.memory.client(),

@@ -44,16 +44,16 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
         let unknown = format!("unknown service {}", method.service().name());
         return error_response(Status::unimplemented(unknown));
     }
-    let (loss, mobility) = (&rpc_thread.shared.quorum_loss, &connection.mobility);
+    let (loss, failover) = (&rpc_thread.shared.quorum_loss, &connection.failover);
     if matches!(request.body(), RequestSource::Wire(_)) {
-        mobility.identify(|| Library::from_headers(request.headers()));
+        failover.identify(|| Library::from_headers(request.headers()));
     }
-    let signature = mobility
+    let signature = failover
         .may_return()
         .then(|| signature(connection, method, &request));
     let patience = match signature.filter(|_| loss.is_lost()) {
-        Some(signature) if mobility.notice_return(loss, signature).await => node::Patience::Waits,
-        _ => mobility.patience(loss.cause()),
+        Some(signature) if failover.notice_return(loss, signature).await => node::Patience::Waits,
+        _ => failover.patience(loss.cause()),
     };
     let response = patience.scope(call_method(connection, method, request)).await;
     if let Some(signature) = signature.filter(|_| response.extensions().get().is_some_and(is_refusal)) {

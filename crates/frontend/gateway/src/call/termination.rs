@@ -33,7 +33,7 @@ pub(crate) fn stream_termination(
     let shared = &connection.rpc_thread.shared;
     let mut phase = shared.phase.clone();
     let is_moved = method.kind().is_long_lived() && quorum_loss::needs_quorum(method);
-    let (mobility, mut causes) = (Arc::clone(&connection.mobility), shared.quorum_loss.subscribe());
+    let (failover, mut causes) = (Arc::clone(&connection.failover), shared.quorum_loss.subscribe());
     let shared = Arc::clone(shared);
     Box::pin(async move {
         let shared = &*shared;
@@ -57,7 +57,7 @@ pub(crate) fn stream_termination(
         let moved = async move {
             // Node then picks a member at random. Its watches stay, because they back off for up to 30 seconds.
             if method == Rpc::LeaseKeepAlive
-                && mobility.library() == Library::Node
+                && failover.library() == Library::Node
                 && causes
                     .wait_for(|cause| *cause == Some(Cause::CutOff))
                     .await
@@ -72,7 +72,7 @@ pub(crate) fn stream_termination(
             let matters = |cause: Cause| {
                 is_moved && cause.stops(method.rules().quorum) && (cause == Cause::Lag || !needs_leader)
             };
-            mobility.departure(causes, matters).await.status()
+            failover.departure(causes, matters).await.status()
         };
         let late = async move {
             match timeout {

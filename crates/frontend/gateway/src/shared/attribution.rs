@@ -193,7 +193,7 @@ impl Shared {
         let mut ledger = self.node.ledger().lock();
         for id in leases {
             ledger.served(id, Arc::clone(client), renewed, now, || {
-                self.node.lessor().lock().contains(id)
+                self.node.read_leases(|leases| leases.contains(id))
             });
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! A member that is cut off from the others still has connections to its clients. A request that needs a quorum would
 //! wait there for its timeout, although another member could serve it at once. After [`Options::leader_loss_timeout`],
-//! the member therefore refuses such requests, but only those of clients that [can move](crate::call::mobility). All others
+//! the member therefore refuses such requests, but only those of clients that [can move](crate::call::failover). All others
 //! wait, as with etcd.
 //!
 //! A refusal resets the stream with `REFUSED_STREAM`, which guarantees that the request was not processed (RFC 9113, section

@@ -1,7 +1,7 @@
 //! State of the transport, and of each of its connections.
 
 use super::departures::Departures;
-use super::seats::Seat;
+use super::slots::Slot;
 use crate::backpressure::Backpressure;
 use crate::options::Options;
 use crate::socket::{AllowedProtocols, ClientCertificate};
@@ -56,7 +56,7 @@ pub(crate) struct Client {
     pub memory: Arc<ConnectionMemory>,
     /// Delays calls while the client does not read from its socket.
     pub(super) backpressure: Backpressure,
-    pub seat: Arc<Seat>,
+    pub slot: Arc<Slot>,
     /// Counts the connection as open.
     pub(super) _guard: ConnectionGuard,
 }

@@ -4,7 +4,7 @@ use super::application::{Application, Handler};
 use super::charged_socket::ChargedSocket;
 use super::client::{Client, ConnectionGuard, Phase, Transport};
 use super::protocol::{self, Protocol};
-use super::seats::Seat;
+use super::slots::Slot;
 use super::{http1, http2, refusal};
 use crate::backpressure::Backpressure;
 use crate::socket::{Accepted, AllowedProtocols, ClientCertificate, Handshake, Socket};
@@ -25,7 +25,7 @@ pub(super) struct AcceptedConnection {
     pub protocols: AllowedProtocols,
     pub handshake: Handshake,
     pub guard: ConnectionGuard,
-    pub seat: Arc<Seat>,
+    pub slot: Arc<Slot>,
 }
 
 /// Serves one connection until it closes. The steps that a gRPC connection does not stay in are boxed, to keep it small.
@@ -65,7 +65,7 @@ pub(super) async fn connection<A: Application>(
         identity: Arc::new(identity),
         memory,
         backpressure: Backpressure::default(),
-        seat: accepted.seat,
+        slot: accepted.slot,
         _guard: accepted.guard,
     });
     let handler = Arc::new(application.connect(Arc::clone(&client)));

@@ -16,7 +16,7 @@ pub(crate) mod preface_timeout;
 mod protocol;
 pub(crate) mod refusal;
 pub(crate) mod request_path;
-pub(crate) mod seats;
+pub(crate) mod slots;
 pub(crate) mod threads;
 pub(crate) mod trace;
 pub(crate) mod unsent;

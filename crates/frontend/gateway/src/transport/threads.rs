@@ -14,7 +14,7 @@
 use super::application::Application;
 use super::client::{ConnectionGuard, Phase, Transport};
 use super::connection::{AcceptedConnection, connection};
-use super::seats::Seats;
+use super::slots::Slots;
 use crate::error::Error;
 use crate::socket::Listener;
 use std::sync::Arc;
@@ -45,8 +45,8 @@ pub(crate) async fn serve<A: Application>(
     // One stays free, and so a single one would be closed at once.
     let reserved = (reserved_connections / listeners.len().max(1)).max(reserved_connections.min(2));
     for listener in listeners {
-        let seats = Seats::new(Arc::clone(&transport), Arc::clone(&connection_limit), reserved);
-        tasks.spawn(accept(listener, seats, Arc::clone(&workers)));
+        let slots = Slots::new(Arc::clone(&transport), Arc::clone(&connection_limit), reserved);
+        tasks.spawn(accept(listener, slots, Arc::clone(&workers)));
     }
     // Also closes all connections if the caller drops this future.
     let closing = CloseOnDrop(&transport);
@@ -135,13 +135,13 @@ async fn wait_until_drained(connections: &[Arc<watch::Sender<usize>>]) {
 }
 
 /// Accepts connections from one listener and sends each to the thread with the fewest.
-async fn accept(mut listener: Listener, mut seats: Seats, workers: Arc<Vec<WorkerSender>>) {
+async fn accept(mut listener: Listener, mut slots: Slots, workers: Arc<Vec<WorkerSender>>) {
     if let Some(accepts) = &mut listener.accepts
         && accepts.wait_for(|accepts| *accepts).await.is_err()
     {
         return;
     }
-    while let Some((socket, seat)) = seats
+    while let Some((socket, slot)) = slots
         .accept(net::accept("client", || listener.socket.accept()))
         .await
     {
@@ -153,7 +153,7 @@ async fn accept(mut listener: Listener, mut seats: Seats, workers: Arc<Vec<Worke
             protocols: listener.protocols,
             handshake: listener.handshake.clone(),
             guard: ConnectionGuard::new(&worker.connections),
-            seat,
+            slot,
         };
         if worker.sender.send(accepted).await.is_err() {
             return;
@@ -174,12 +174,12 @@ impl<A: Application> Thread<A> {
         self.application.start();
         while let Some(accepted) = incoming.recv().await {
             let (transport, application) = (Arc::clone(&self.transport), Arc::clone(&self.application));
-            let seat = Arc::clone(&accepted.seat);
+            let slot = Arc::clone(&accepted.slot);
             tokio::spawn(async move {
                 tokio::select! {
                     biased;
                     () = connection(transport, application, accepted) => {}
-                    () = seat.lost() => {}
+                    () = slot.lost() => {}
                 }
             });
         }

@@ -60,14 +60,18 @@ impl<'a> KeyHistory<'a> {
         loop {
             match self.replaced_by(at)? {
                 Some(earlier) if earlier.main > revision => at = earlier,
-                // After a creation, the deletion before it is not after `revision`: it would have been the entry point.
+                // Either this is the wanted version, or the chain ends with the creation of the key. In that case the key
+                // did not exist at `revision`. Had an earlier life of the key included `revision`, the walk would have
+                // entered that life, at or before the deletion that ended it.
                 found => return Ok(found),
             }
         }
     }
 
-    /// Follows the chains from several entry points together. Returns the version of each key at `revision`. Lengths from
-    /// 65,535 on may be too small.
+    /// Follows the chains from several entry points together. Returns the version of each key at `revision`.
+    ///
+    /// The index in memory keeps the length of a version in 16 bits. A returned length of 65,535 is therefore only a lower
+    /// bound.
     #[seeded_bug(MvccBug::ChainsCutShort, earlier.at.main > revision => false)]
     pub fn locate_many(
         &self,

@@ -270,10 +270,10 @@ impl Leases for MemberLeases {
         &self,
         reserve: &mut dyn FnMut(usize) -> Result<(), QueryError>,
     ) -> Result<Vec<LeaseId>, QueryError> {
-        let count = self.0.lessor().lock().len();
+        let count = self.0.read_leases(|leases| leases.len());
         reserve(count)?;
         // The order of the leases, which depends on the time, does not matter.
-        Ok(self.0.lessor().lock().leases(Duration::ZERO))
+        Ok(self.0.read_leases(|leases| leases.leases(Duration::ZERO)))
     }
 
     fn keys(
@@ -283,7 +283,8 @@ impl Leases for MemberLeases {
     ) -> Result<(), QueryError> {
         for lease in leases {
             // Locked for each lease separately: applying entries needs the lock too.
-            self.0.lessor().lock().all_keys(*lease, |key| visit(*lease, key));
+            self.0
+                .read_leases(|leases| leases.all_keys(*lease, |key| visit(*lease, key)));
         }
         Ok(())
     }

@@ -164,7 +164,10 @@ impl Cluster for Local<'_> {
     }
 
     fn has_lease(&mut self, id: i64) -> Result<bool, CallError> {
-        Ok(self.shared.node.lessor().lock().contains(LeaseId(id)))
+        Ok(self
+            .shared
+            .node
+            .read_leases(|leases| leases.contains(LeaseId(id))))
     }
 
     fn free_bytes(&mut self) -> Option<u64> {

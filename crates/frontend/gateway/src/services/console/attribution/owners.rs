@@ -126,10 +126,12 @@ fn readable_lease(shared: &Shared, caller: &Caller, id: i64) -> Result<Option<i6
     }
     let readable = shared.node.readable(&KeyRange::all(), caller).unwrap_or_default();
     let (mut is_readable, mut visited) = (false, 0);
-    shared.node.lessor().lock().all_keys(LeaseId(id), |key| {
-        is_readable = covers(&readable, key);
-        visited += 1;
-        !is_readable && visited < LEASE_KEYS_MAX
+    shared.node.read_leases(|leases| {
+        leases.all_keys(LeaseId(id), |key| {
+            is_readable = covers(&readable, key);
+            visited += 1;
+            !is_readable && visited < LEASE_KEYS_MAX
+        })
     });
     Ok(is_readable.then_some(id))
 }

@@ -26,7 +26,7 @@ fn stay_time(cause: Option<Cause>) -> Duration {
 }
 
 /// The knowledge about the client of one connection.
-pub(crate) struct Mobility {
+pub(crate) struct Failover {
     opened: Instant,
     /// From the first gRPC call.
     library: OnceLock<Library>,
@@ -36,9 +36,9 @@ pub(crate) struct Mobility {
     returned: OnceLock<Instant>,
 }
 
-impl Mobility {
-    pub fn new() -> Mobility {
-        Mobility {
+impl Failover {
+    pub fn new() -> Failover {
+        Failover {
             opened: Instant::now(),
             library: OnceLock::new(),
             burst_end: OnceLock::new(),
@@ -136,7 +136,7 @@ mod tests {
             ("tonic/0.14.2", false, [false; 3]),
             ("grpc-python-asyncio/1.60.0 grpc-c/37.0.0", false, [false; 3]),
         ] {
-            let client = Mobility::new();
+            let client = Failover::new();
             client.identify(|| Library::of(Some(user_agent.as_bytes()), has_version));
             let leaves = [Cause::Lag, Cause::CutOff, Cause::Outage]
                 .map(|cause| client.patience(Some(cause)) == Patience::Leaves);
@@ -159,7 +159,7 @@ mod tests {
                 deadline: has_deadline.then(Instant::now),
                 digest: Some(1),
             };
-            let (loss, client) = (QuorumLoss::new(), Mobility::new());
+            let (loss, client) = (QuorumLoss::new(), Failover::new());
             loss.refused.lock().add(call, Instant::now());
             client.identify(|| Library::Java);
             assert_eq!(client.notice_return(&loss, call).await, call_waits);
@@ -173,7 +173,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_stream_that_has_returned_stays_for_a_while_and_for_ever_in_java() {
         for (library, leaves) in [(Library::Go, true), (Library::Java, false)] {
-            let (client, causes) = (Mobility::new(), watch::Sender::new(Some(Cause::CutOff)));
+            let (client, causes) = (Failover::new(), watch::Sender::new(Some(Cause::CutOff)));
             client.identify(|| library);
             client.returned.get_or_init(Instant::now);
             let departure = client.departure(causes.subscribe(), |_| true);
