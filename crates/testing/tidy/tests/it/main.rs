@@ -15,6 +15,7 @@ mod skips;
 mod structure;
 mod syntax;
 mod tutorials;
+mod wording;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -3,7 +3,7 @@
 const FUNCTION_LINES_MAX: usize = 100;
 
 /// Returns the path and the text of each Rust file in a folder `src/`.
-fn sources() -> Vec<(String, String)> {
+pub(crate) fn sources() -> Vec<(String, String)> {
     let directories = crate::source_directories();
     let source = |file: std::path::PathBuf| {
         let name = file.to_str()?.to_owned();
