@@ -72,7 +72,7 @@ async fn overview(
         problems: Vec::new(),
         keys: view.count(&KeyRange::all(), 0)? as i64,
         compact_revision: view.compacted().0.max(0),
-        leases: node.lessor().lock().len() as i64,
+        leases: node.read_leases(|leases| leases.len()) as i64,
         auth_enabled: node.auth().is_enabled(),
         time_ms: time_ms(),
         samples: Vec::new(),

@@ -65,7 +65,7 @@ impl Monitor {
         findings.extend(self.health.auth_failures.finding());
         let alone = alone::lone_member_warning(&self.node, &self.options.listed_members);
         findings.extend(alone.map(|detail| Kind::Settings.found(detail)));
-        let key_bytes = self.node.lessor().lock().key_bytes() as u64;
+        let key_bytes = self.node.read_leases(|leases| leases.key_bytes()) as u64;
         findings.extend(leased_keys::finding(key_bytes, self.options.memory_limit));
         findings
     }
