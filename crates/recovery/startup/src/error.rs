@@ -1,6 +1,6 @@
 //! The error of a start, and of the supervisor.
 
-use crate::{Fault, files, repair};
+use crate::{Cause, Fault, files, repair};
 
 /// The reason why a member does not start, or does not continue.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -25,6 +25,15 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns the cause of a local failure.
+    #[doc(hidden)]
+    pub fn fault_cause(&self) -> Option<Cause> {
+        match self {
+            Error::Fault(fault) => fault.cause,
+            _ => None,
+        }
+    }
+
     /// Returns the error as the public functions report it.
     #[doc(hidden)]
     pub fn without_cause(self) -> Error {
@@ -75,12 +84,68 @@ pub enum Refusal {
 
 impl From<files::Error> for Error {
     fn from(error: files::Error) -> Error {
-        Error::Fault(Fault::of(&error, &error))
+        Error::Fault(error.into())
     }
 }
 
 impl From<repair::Error> for Error {
     fn from(error: repair::Error) -> Error {
-        Error::Fault(Fault::of(&error, &error))
+        Error::Fault(error.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::files::error::At;
+    use std::io;
+    use std::path::Path;
+    use storage::ErrorKind;
+
+    /// Returns the cause that remains of an error after all conversions of a start.
+    fn after_start(error: impl std::error::Error + 'static) -> Option<Cause> {
+        let error = Err::<(), _>(error)
+            .at(Path::new("the store is corrupt"))
+            .unwrap_err();
+        Error::from(repair::Error::from(error)).fault_cause()
+    }
+
+    #[test]
+    fn the_cause_outlasts_all_layers() {
+        let engine = |kind| storage::Error::of_kind(kind, "MDB_FAILED");
+        for (kind, cause) in [
+            (ErrorKind::Damage, Cause::Damage),
+            (ErrorKind::DiskFull, Cause::DiskFull),
+            (ErrorKind::PermissionDenied, Cause::PermissionDenied),
+        ] {
+            assert_eq!(after_start(engine(kind)), Some(cause));
+            assert_eq!(after_start(io::Error::other(engine(kind))), Some(cause));
+            assert_eq!(after_start(backup::Error::Storage(engine(kind))), Some(cause));
+            let applied = apply::Error::Keys(engine(kind).into());
+            assert_eq!(
+                after_start(raft_engine::Fault::Machine(applied.into())),
+                Some(cause)
+            );
+        }
+        let full = wal::Error::Io {
+            operation: "write",
+            file: String::new(),
+            source: io::ErrorKind::StorageFull.into(),
+        };
+        assert_eq!(after_start(full), Some(Cause::DiskFull));
+        assert_eq!(after_start(apply::Error::Meta("row")), Some(Cause::Damage));
+        assert_eq!(
+            after_start(raft_engine::Error::Contradiction(String::new())),
+            Some(Cause::Mismatch)
+        );
+    }
+
+    #[test]
+    fn words_in_a_message_or_a_path_are_no_cause() {
+        assert_eq!(
+            after_start(storage::Error::Engine("it is corrupt".to_owned())),
+            None
+        );
+        assert_eq!(after_start(io::Error::other("log and store do not match")), None);
     }
 }

@@ -67,10 +67,13 @@ impl Fault {
 }
 
 impl Cause {
-    /// Returns the cause of an error, or of the first of its sources that has one.
+    /// Returns the cause of an error, or of the first of its sources that has one. The errors of this crate convert into a
+    /// [`Fault`] instead.
     pub fn of(error: &(dyn Error + 'static)) -> Option<Cause> {
         std::iter::successors(Some(error), |error| (*error).source()).find_map(|error| {
-            of_start(error)
+            error
+                .downcast_ref::<Fault>()
+                .and_then(|fault| fault.cause)
                 .or_else(|| of_log(error))
                 .or_else(|| of_store(error))
                 .or_else(|| of_system(error))
@@ -89,17 +92,6 @@ fn of_kind(kind: Option<ErrorKind>) -> Option<Cause> {
         ErrorKind::DiskFull => Some(Cause::DiskFull),
         ErrorKind::PermissionDenied => Some(Cause::PermissionDenied),
         _ => None,
-    }
-}
-
-fn of_start(error: &(dyn Error + 'static)) -> Option<Cause> {
-    use crate::{files, repair};
-    match (error.downcast_ref(), error.downcast_ref(), error.downcast_ref()) {
-        (Some(crate::Error::Fault(fault)), ..)
-        | (_, Some(files::Error::Fault(fault)), _)
-        | (.., Some(repair::Error::Fault(fault))) => fault.cause,
-        (_, Some(files::Error::DiskFull(_)), _) => Some(Cause::DiskFull),
-        _ => error.downcast_ref::<Fault>()?.cause,
     }
 }
 
@@ -133,58 +125,4 @@ fn of_system(error: &(dyn Error + 'static)) -> Option<Cause> {
     let error = error.downcast_ref::<io::Error>()?;
     // The chain of sources skips an error within an `io::Error` too.
     of_kind(ErrorKind::of_io(error)).or_else(|| Cause::of(error.get_ref()?))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::files::error::At;
-    use std::path::Path;
-
-    /// Returns the cause that remains of an error after all conversions of a start.
-    fn after_start(error: impl Error + 'static) -> Option<Cause> {
-        let error = Err::<(), _>(error)
-            .at(Path::new("the store is corrupt"))
-            .unwrap_err();
-        Cause::of(&crate::Error::from(crate::repair::Error::from(error)))
-    }
-
-    #[test]
-    fn the_cause_outlasts_all_layers() {
-        let engine = |kind| storage::Error::of_kind(kind, "MDB_FAILED");
-        for (kind, cause) in [
-            (ErrorKind::Damage, Cause::Damage),
-            (ErrorKind::DiskFull, Cause::DiskFull),
-            (ErrorKind::PermissionDenied, Cause::PermissionDenied),
-        ] {
-            assert_eq!(after_start(engine(kind)), Some(cause));
-            assert_eq!(after_start(io::Error::other(engine(kind))), Some(cause));
-            assert_eq!(after_start(backup::Error::Storage(engine(kind))), Some(cause));
-            let applied = apply::Error::Keys(engine(kind).into());
-            assert_eq!(
-                after_start(raft_engine::Fault::Machine(applied.into())),
-                Some(cause)
-            );
-        }
-        let full = wal::Error::Io {
-            operation: "write",
-            file: String::new(),
-            source: io::ErrorKind::StorageFull.into(),
-        };
-        assert_eq!(after_start(full), Some(Cause::DiskFull));
-        assert_eq!(after_start(apply::Error::Meta("row")), Some(Cause::Damage));
-        assert_eq!(
-            after_start(raft_engine::Error::Contradiction(String::new())),
-            Some(Cause::Mismatch)
-        );
-    }
-
-    #[test]
-    fn words_in_a_message_or_a_path_are_no_cause() {
-        assert_eq!(
-            after_start(storage::Error::Engine("it is corrupt".to_owned())),
-            None
-        );
-        assert_eq!(after_start(io::Error::other("log and store do not match")), None);
-    }
 }

@@ -188,7 +188,7 @@ impl Supervisor {
         self.failed_keeping_cause().await.without_cause()
     }
 
-    /// Like [`Supervisor::failed`], but [`Cause::of`] knows the cause of the error.
+    /// Like [`Supervisor::failed`], but [`Error::fault_cause`] knows the cause of the error.
     #[doc(hidden)]
     pub async fn failed_keeping_cause(&self) -> Error {
         let mut failure = self.failure.subscribe();

@@ -39,11 +39,10 @@ pub(crate) fn record_diagnosis(config: &Config, failure: &anyhow::Error, events:
 
 /// Returns the cause of an error that has ended a member.
 pub(crate) fn cause(error: &anyhow::Error) -> Option<Cause> {
+    let of_start = error.downcast_ref().and_then(startup::Error::fault_cause);
+    let typed = of_start.or_else(|| error.chain().find_map(Cause::of));
     // Some errors have passed an interface that returns only a text, such as `startup::Environment`.
-    error
-        .chain()
-        .find_map(Cause::of)
-        .or_else(|| Cause::of_system_message(&format!("{error:#}")))
+    typed.or_else(|| Cause::of_system_message(&format!("{error:#}")))
 }
 
 /// Adds the metrics about earlier repairs. They come from the data directory, so they outlast restarts.

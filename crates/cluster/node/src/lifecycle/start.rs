@@ -198,7 +198,7 @@ impl RaftLog {
             self.member,
             machine.cluster(),
             promotion.as_ref(),
-            lowest.map_err(|error| Fault::of(&error, &error))?,
+            lowest?,
         )?;
         // Releases the lock on the WAL.
         drop(self);

@@ -31,6 +31,16 @@ pub enum Error {
     Fault(Fault),
 }
 
+impl From<Error> for Fault {
+    fn from(error: Error) -> Fault {
+        match error {
+            Error::Fault(fault) => fault,
+            Error::DiskFull(message) => Fault::new(Cause::DiskFull, message),
+            error => Fault::other(error),
+        }
+    }
+}
+
 impl From<Fault> for Error {
     fn from(fault: Fault) -> Error {
         match fault.cause {

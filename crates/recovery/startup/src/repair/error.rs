@@ -20,6 +20,15 @@ pub enum Error {
     Fault(Fault),
 }
 
+impl From<Error> for Fault {
+    fn from(error: Error) -> Fault {
+        match error {
+            Error::Fault(fault) => fault,
+            error => Fault::other(error),
+        }
+    }
+}
+
 impl From<Fault> for Error {
     fn from(fault: Fault) -> Error {
         match fault.cause {
@@ -45,6 +54,6 @@ impl<T, E: std::error::Error + 'static> At<T> for Result<T, E> {
 
 impl From<crate::files::Error> for Error {
     fn from(error: crate::files::Error) -> Error {
-        Fault::of(&error, &error).into()
+        Fault::from(error).into()
     }
 }

@@ -69,7 +69,7 @@ pub async fn start(
     started.map_err(Error::without_cause)
 }
 
-/// Like [`start`], but [`Cause::of`](crate::Cause::of) knows the cause of its error.
+/// Like [`start`], but [`Error::fault_cause`] knows the cause of its error.
 pub async fn start_keeping_cause(
     settings: &Settings,
     environment: &mut dyn Environment,

@@ -143,10 +143,10 @@ pub(crate) async fn complete(
 ) -> Result<(), Error> {
     let completed = try_complete(settings, environment, network, delay).await;
     completed.map_err(|error| match error {
-        Error::Failed(_) | Error::Fault(_) => Error::Fault(Fault::of(
-            &error,
-            format!("the repair failed; the next start continues it: {error}"),
-        )),
+        Error::Failed(_) | Error::Fault(_) => Error::Fault(Fault {
+            cause: error.fault_cause(),
+            message: format!("the repair failed; the next start continues it: {error}"),
+        }),
         error => error,
     })
 }

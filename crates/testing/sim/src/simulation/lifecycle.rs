@@ -8,7 +8,7 @@ use crate::oracle::{Check, Violation, text};
 use crate::world::time::{MILLI, Nanos, SECOND};
 use crate::world::transport::{Endpoint, Message};
 use model::pb::etcdserverpb as pb;
-use startup::{Cause, Error, Refusal, Started};
+use startup::{Error, Refusal, Started};
 
 impl Simulation {
     pub(super) fn add_host(&mut self) -> std::io::Result<usize> {
@@ -204,7 +204,7 @@ impl Simulation {
         let host = &self.hosts[number];
         host.crashes.settle();
         let settings = host.settings(&self.config);
-        let failure = (damage, Cause::of(error));
+        let failure = (damage, error.fault_cause());
         if startup::begin_repair_after(&settings, &host.volume.opener(), failure, 0).map_err(text)? {
             self.start_in(number, 50 * MILLI);
             self.note_damage(number, false)?;

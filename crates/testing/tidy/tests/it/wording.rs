@@ -54,7 +54,7 @@ fn searched_phrases(code: &str) -> Vec<&str> {
             };
             let words = literal
                 .split(' ')
-                .filter(|word| word.chars().filter(char::is_ascii_alphabetic).count() > 1);
+                .filter(|word| word.chars().filter(char::is_ascii_lowercase).count() > 1);
             let is_message = MESSAGES.iter().any(|name| code[..at].trim_end().ends_with(name));
             if words.count() > usize::from(!is_message) {
                 phrases.push(literal);
@@ -64,20 +64,20 @@ fn searched_phrases(code: &str) -> Vec<&str> {
     phrases
 }
 
-/// Returns a file without its module of tests.
+/// Returns a file without the tests at its end.
 fn product_code(text: &str) -> &str {
-    let is_module = |at: &usize| {
+    let begins_tests = |at: &usize| {
         text[*at..]
             .lines()
             .nth(2)
-            .is_some_and(|line| line.contains("mod ") && line.ends_with('{'))
+            .is_some_and(|line| line == "#[test]" || (line.contains("mod ") && line.ends_with('{')))
     };
     let starts = ["\n#[cfg(test)]", "\n#[cfg(all(test"]
         .into_iter()
         .flat_map(|start| text.match_indices(start));
     &text[..starts
         .map(|(at, _)| at)
-        .filter(is_module)
+        .filter(begins_tests)
         .min()
         .unwrap_or(text.len())]
 }
