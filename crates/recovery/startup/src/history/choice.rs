@@ -34,7 +34,7 @@ pub(crate) struct Choice {
     pub round: u64,
 }
 
-/// The choices in favour of one history. Its members pass them on to each other.
+/// The choices in favor of one history. Its members pass them on to each other.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Choices(pub Vec<Choice>);
 

@@ -134,7 +134,7 @@ fn after_yielding(
         return None;
     }
     let text = format!(
-        "this member has shut down in favour of the diverged members at {}. To keep the other data, {REJOIN}. To keep this data \
+        "this member has shut down in favor of the diverged members at {}. To keep the other data, {REJOIN}. To keep this data \
          instead, run {} and start again, which stops the other side",
         urls.join(", "),
         keep_command(&settings.layout())

@@ -93,9 +93,7 @@ async fn members_yield_to_a_forced_one_until_their_record_is_deleted() {
     cluster.members[0].kill();
     for member in &mut cluster.members[1..] {
         member.start();
-        member
-            .wait_for_log("this member has shut down in favour of")
-            .await;
+        member.wait_for_log("this member has shut down in favor of").await;
         fs::remove_file(member.data_dir().join("member/superseded")).unwrap();
     }
     put(&cluster, 1, "later").await;
