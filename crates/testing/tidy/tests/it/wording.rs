@@ -8,6 +8,8 @@ const READERS: &[&str] = &[
     "base/model/src/sentences.rs",
     "frontend/timeline/src/legacy/",
     "recovery/startup/src/start/failure_text.rs",
+    // Reads the runbooks in the manual.
+    "frontend/console/src/problems/remedies.rs",
     // Libraries that return only texts.
     "base/document/src/json.rs",
     "base/support/src/fs.rs",
