@@ -22,27 +22,27 @@ pub(crate) struct BandwidthPing {
 
 impl BandwidthPing {
     /// Returns whether the answer to a ping waits. Earlier pings are answered first.
-    pub fn delays(&mut self, payload: &[u8], output: &mut Output) -> bool {
+    pub(crate) fn delays(&mut self, payload: &[u8], output: &mut Output) -> bool {
         self.answer(output);
         self.is_waiting = self.may_wait && payload == PAYLOAD;
         self.is_waiting
     }
 
-    pub fn is_waiting(&self) -> bool {
+    pub(crate) fn is_waiting(&self) -> bool {
         self.is_waiting
     }
 
-    pub fn note_sent(&mut self, bytes: usize) {
+    pub(crate) fn note_sent(&mut self, bytes: usize) {
         self.sent_bytes = self.sent_bytes.saturating_add(bytes);
     }
 
-    pub fn answer_if_due(&mut self, output: &mut Output) {
+    pub(crate) fn answer_if_due(&mut self, output: &mut Output) {
         if self.is_waiting && self.sent_bytes.saturating_add(output.len()) >= DUE_BYTES {
             self.answer(output);
         }
     }
 
-    pub fn answer(&mut self, output: &mut Output) {
+    pub(crate) fn answer(&mut self, output: &mut Output) {
         if std::mem::take(&mut self.is_waiting) {
             output.frame(frame::PING, flag::ACK, 0, PAYLOAD);
             self.sent_bytes = 0;

@@ -39,7 +39,7 @@ pub(crate) struct Renewals {
 
 impl Renewals {
     /// Counts a request until the guard is dropped. Also returns whether it is the only one.
-    pub fn begin(&self) -> (impl Drop + Send, bool) {
+    pub(crate) fn begin(&self) -> (impl Drop + Send, bool) {
         struct Guard<'a>(&'a AtomicUsize);
         impl Drop for Guard<'_> {
             fn drop(&mut self) {

@@ -26,19 +26,19 @@ struct Changes {
 }
 
 impl ChangedChunks {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Counts the creation of `key`.
-    pub fn create(&mut self, counts: &mut KeyCountIndex, key: &[u8]) -> Result<()> {
+    pub(crate) fn create(&mut self, counts: &mut KeyCountIndex, key: &[u8]) -> Result<()> {
         let (fence, count) = counts.add(key, 1)?;
         self.0.entry(fence).or_default().was_empty |= count == 1;
         Ok(())
     }
 
     /// Counts the deletion of `key`.
-    pub fn delete(&mut self, counts: &mut KeyCountIndex, key: &[u8], at: RevisionKey) -> Result<()> {
+    pub(crate) fn delete(&mut self, counts: &mut KeyCountIndex, key: &[u8], at: RevisionKey) -> Result<()> {
         let changes = self.0.entry(counts.add(key, -1)?.0).or_default();
         changes.draw = changes.draw.max(draw(at));
         Ok(())
@@ -47,7 +47,7 @@ impl ChangedChunks {
     /// Adds the rows of the changed chunks to `batch`, and returns the new index. `reader` shows the uncommitted changes.
     #[seeded_bug(DeletedKeysBug::NewKeyNotSeparated, changes.was_empty => false)]
     #[seeded_bug(DeletedKeysBug::RunsNotFound, is_drawn => false)]
-    pub fn commit(self, reader: &Reader<'_>, chunk_keys: u64, batch: &mut Batch) -> Result<KeyCountIndex> {
+    pub(crate) fn commit(self, reader: &Reader<'_>, chunk_keys: u64, batch: &mut Batch) -> Result<KeyCountIndex> {
         let mut index = Rebalancer {
             counts: reader.counts.clone(),
             reader,

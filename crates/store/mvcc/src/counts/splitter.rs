@@ -25,7 +25,7 @@ pub(crate) struct Splitter {
 
 impl Splitter {
     /// Begins at `fence`. No chunk gets more than `keys_max` live keys.
-    pub fn new(fence: Bytes, chunk_keys: u64, keys_max: u64) -> Splitter {
+    pub(crate) fn new(fence: Bytes, chunk_keys: u64, keys_max: u64) -> Splitter {
         Splitter {
             chunk_keys,
             keys_max,
@@ -39,7 +39,7 @@ impl Splitter {
 
     /// Adds the next row. Returns the fence and count of a chunk that has ended. Of a run of deleted keys, only the first
     /// `chunk_keys` are needed.
-    pub fn push(&mut self, key: &[u8], is_live: bool) -> Option<(Bytes, u64)> {
+    pub(crate) fn push(&mut self, key: &[u8], is_live: bool) -> Option<(Bytes, u64)> {
         if !is_live {
             if self.deleted == 0 {
                 key.clone_into(&mut self.first_deleted);
@@ -58,7 +58,7 @@ impl Splitter {
     }
 
     /// Returns the last chunk.
-    pub fn finish(self) -> (Bytes, u64) {
+    pub(crate) fn finish(self) -> (Bytes, u64) {
         (self.fence, self.count)
     }
 

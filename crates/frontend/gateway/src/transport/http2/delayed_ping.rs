@@ -16,7 +16,7 @@ pub(super) struct DelayedPing(Option<Pin<Box<Sleep>>>);
 
 impl DelayedPing {
     /// Answers the ping if it is time. Otherwise the task of `cx` is woken in time.
-    pub fn poll(&mut self, http2: &mut Connection, now: Instant, cx: &mut Context<'_>) {
+    pub(super) fn poll(&mut self, http2: &mut Connection, now: Instant, cx: &mut Context<'_>) {
         if !http2.has_delayed_ping() {
             return;
         }
@@ -67,7 +67,7 @@ mod tests {
     fn other_pings_are_answered_at_once_and_in_order() {
         let mut http2 = connection();
         assert_eq!(exchange(&mut http2, &ping(&[0; 8], 0)), ping(&[0; 8], 1));
-        assert_eq!(exchange(&mut http2, &ping(BANDWIDTH, 0)), []);
+        assert_eq!(exchange(&mut http2, &ping(BANDWIDTH, 0)), b"");
         let both = [ping(BANDWIDTH, 1), ping(&[0; 8], 1)].concat();
         assert_eq!(exchange(&mut http2, &ping(&[0; 8], 0)), both);
     }
@@ -76,7 +76,7 @@ mod tests {
     fn the_answer_leaves_before_a_window_is_used_up() {
         let mut http2 = connection();
         for _ in 0..3 {
-            assert_eq!(exchange(&mut http2, &ping(BANDWIDTH, 0)), []);
+            assert_eq!(exchange(&mut http2, &ping(BANDWIDTH, 0)), b"");
             let mut sent = Vec::new();
             while !sent.ends_with(&ping(BANDWIDTH, 1)) {
                 http2.ping();
@@ -91,7 +91,7 @@ mod tests {
         let (mut http2, mut delayed) = (connection(), DelayedPing::default());
         for _ in 0..2 {
             let start = Instant::now();
-            assert_eq!(exchange(&mut http2, &ping(BANDWIDTH, 0)), []);
+            assert_eq!(exchange(&mut http2, &ping(BANDWIDTH, 0)), b"");
             poll_fn(|cx| {
                 delayed.poll(&mut http2, Instant::now(), cx);
                 if http2.has_output() {
