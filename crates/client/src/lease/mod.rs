@@ -66,6 +66,10 @@ pub struct KeepAlive {
     pending: Option<(Ticket, oneshot::Receiver<Answer>)>,
 }
 
+// Released traits, which the receiver in `pending` lacks. A panic can at most lose that renewal, and the next call repeats it.
+impl std::panic::UnwindSafe for KeepAlive {}
+impl std::panic::RefUnwindSafe for KeepAlive {}
+
 impl KeepAlive {
     /// Waits until the next renewal is due, and renews. Returns `None` once the lease has expired. Retries failures
     /// for as long as the lease can still exist. Safe to drop and call again.
