@@ -89,17 +89,23 @@ fn branch_keys(view: &View, ops: &[RequestOp]) -> u64 {
 
 fn measure_txn(view: &View, request: &TxnRequest, rows_left: &mut u64) -> mvcc::Result<()> {
     for compare in &request.compare {
-        measure(view, &compared(compare), u64::MAX, rows_left)?;
+        measure(view, &compared(compare), 0, u64::MAX, rows_left)?;
     }
     for op in request.success.iter().chain(&request.failure) {
         match &op.request {
             Some(Op::RequestRange(range)) => {
                 let keys = KeyRange::new(range.key.clone(), range.range_end.clone());
-                measure(view, &keys, visited_keys_max(view, range), rows_left)?;
+                measure(
+                    view,
+                    &keys,
+                    range.revision,
+                    visited_keys_max(view, range),
+                    rows_left,
+                )?;
             }
             Some(Op::RequestDeleteRange(delete)) => {
                 let keys = KeyRange::new(delete.key.clone(), delete.range_end.clone());
-                measure(view, &keys, u64::MAX, rows_left)?;
+                measure(view, &keys, 0, u64::MAX, rows_left)?;
             }
             Some(Op::RequestTxn(nested)) => measure_txn(view, nested, rows_left)?,
             Some(Op::RequestPut(_)) | None => {}
@@ -108,11 +114,21 @@ fn measure_txn(view: &View, request: &TxnRequest, rows_left: &mut u64) -> mvcc::
     Ok(())
 }
 
-fn measure(view: &View, range: &KeyRange, keys_max: u64, rows_left: &mut u64) -> mvcc::Result<()> {
+fn measure(
+    view: &View,
+    range: &KeyRange,
+    revision: i64,
+    keys_max: u64,
+    rows_left: &mut u64,
+) -> mvcc::Result<()> {
     if range.is_empty() || matches!(range, KeyRange::Single(_)) {
         return Ok(());
     }
-    *rows_left -= view.scanned_rows(range, keys_max, *rows_left)?;
+    // Even the revision that is the newest now may be old when the transaction is applied.
+    *rows_left -= match revision {
+        ..=0 => view.scanned_newest_rows(range, keys_max, *rows_left)?,
+        _ => view.scanned_rows(range, keys_max, *rows_left)?,
+    };
     match *rows_left {
         0 => Err(Rejection::TooManyTxnKeys.into()),
         _ => Ok(()),

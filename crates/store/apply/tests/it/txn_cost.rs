@@ -123,3 +123,29 @@ fn short_pages_of_many_keys_are_cheap() {
     ]);
     assert_eq!(ranges(&gets), 0);
 }
+
+#[test]
+fn deleted_keys_count_unless_a_range_can_skip_them() {
+    let (store, mut writer) = Store::open(Arc::new(MemoryBackend::new()), mvcc::Options::default()).unwrap();
+    let mut tx = writer.begin();
+    for key in 0..KEYS {
+        tx.put(format!("k{key:05}").into(), "v".into(), 0).unwrap();
+    }
+    tx.delete_range(&KeyRange::all()).unwrap();
+    let newest = tx.finish().0;
+    writer.commit().unwrap();
+    for (revision, is_accepted) in [(0, true), (newest - 1, false), (newest, false)] {
+        let range = pb::RangeRequest {
+            key: "k".into(),
+            range_end: "l".into(),
+            revision,
+            ..Default::default()
+        };
+        let request = txn(vec![Op::RequestRange(range); 100]);
+        assert_eq!(
+            check_rows(&store.view(), &request, 10 * KEYS).is_ok(),
+            is_accepted,
+            "{revision}"
+        );
+    }
+}
