@@ -94,5 +94,7 @@ seeded_bugs::declare! {
         RunsNotFound,
         /// Each deleted key leaves a chunk behind.
         EmptyChunksKept,
+        /// Each key that is created in an empty chunk keeps a chunk of its own.
+        FragmentsKept,
     }
 }

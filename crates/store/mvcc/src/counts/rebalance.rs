@@ -1,4 +1,8 @@
 //! Splits and merges the chunks of the key count index that a commit has changed, and writes their rows.
+//!
+//! Reading a chunk can be slow although it has few rows: after a compaction, the engine has to pass its own tombstones. So
+//! no change always causes a read. A key that is created in an empty chunk gets a chunk of its own, whatever is around
+//! it. Only a few changes, which are drawn by lot, read their surroundings and choose better fences.
 
 use super::index::KeyCountIndex;
 use super::index_rows;
@@ -13,6 +17,10 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 use storage::Batch;
 
+/// Chunks on each side that are merged at most, and creations in empty chunks for each such attempt. Both are the same, so
+/// that fragments disappear as fast as they appear.
+const NEIGHBORS_MAX: u64 = 32;
+
 /// The chunks with uncommitted changes, by fence.
 #[derive(Default)]
 pub(crate) struct ChangedChunks(BTreeMap<Bytes, Changes>);
@@ -21,7 +29,7 @@ pub(crate) struct ChangedChunks(BTreeMap<Bytes, Changes>);
 struct Changes {
     /// Whether a key was created while the chunk was empty. It may be among any number of deleted ones.
     was_empty: bool,
-    /// The highest [`draw`] of its deletions.
+    /// The highest [`draw`] of its deletions, and of such a creation.
     draw: u32,
 }
 
@@ -31,9 +39,14 @@ impl ChangedChunks {
     }
 
     /// Counts the creation of `key`.
-    pub(crate) fn create(&mut self, counts: &mut KeyCountIndex, key: &[u8]) -> Result<()> {
+    #[seeded_bug(DeletedKeysBug::NewKeyNotSeparated, count == 1 => false)]
+    pub(crate) fn create(&mut self, counts: &mut KeyCountIndex, key: &[u8], at: RevisionKey) -> Result<()> {
         let (fence, count) = counts.add(key, 1)?;
-        self.0.entry(fence).or_default().was_empty |= count == 1;
+        let changes = self.0.entry(fence).or_default();
+        changes.was_empty |= count == 1;
+        if changes.was_empty {
+            changes.draw = changes.draw.max(draw(at));
+        }
         Ok(())
     }
 
@@ -45,9 +58,12 @@ impl ChangedChunks {
     }
 
     /// Adds the rows of the changed chunks to `batch`, and returns the new index. `reader` shows the uncommitted changes.
-    #[seeded_bug(DeletedKeysBug::NewKeyNotSeparated, changes.was_empty => false)]
-    #[seeded_bug(DeletedKeysBug::RunsNotFound, is_drawn => false)]
-    pub(crate) fn commit(self, reader: &Reader<'_>, chunk_keys: u64, batch: &mut Batch) -> Result<KeyCountIndex> {
+    pub(crate) fn commit(
+        self,
+        reader: &Reader<'_>,
+        chunk_keys: u64,
+        batch: &mut Batch,
+    ) -> Result<KeyCountIndex> {
         let mut index = Rebalancer {
             counts: reader.counts.clone(),
             reader,
@@ -55,22 +71,7 @@ impl ChangedChunks {
             batch,
         };
         for (fence, changes) in self.0 {
-            // It may have been merged with an earlier one since.
-            let chunk = index.counts.bounds(&fence);
-            let (fence, count) = (chunk.fence.clone(), chunk.count);
-            // A chunk is read once in as many deletions as it should have keys, so each of them costs a few rows.
-            let is_drawn = u64::from(!changes.draw) * chunk_keys <= u32::MAX.into();
-            if count == 0 {
-                index_rows::put(index.batch, &fence, 0);
-                index.merge_empty_neighbors(&fence);
-            } else if is_drawn {
-                let fence = index.merge_small_neighbors(fence);
-                index.split(&fence)?;
-            } else if changes.was_empty || count > 2 * chunk_keys {
-                index.split(&fence)?;
-            } else {
-                index_rows::put(index.batch, &fence, count);
-            }
+            index.update(&fence, changes)?;
         }
         if cfg!(debug_assertions) {
             index.counts.check_invariants();
@@ -79,7 +80,14 @@ impl ChangedChunks {
     }
 }
 
-/// Returns an evenly distributed number for a deletion. A counter would be lost with each restart, and could fall into
+impl Changes {
+    /// Returns true for about one in `changes` changes.
+    fn is_drawn(self, changes: u64) -> bool {
+        u64::from(!self.draw) * changes <= u32::MAX.into()
+    }
+}
+
+/// Returns an evenly distributed number for a change. A counter would be lost with each restart, and could fall into
 /// step with clients that take turns.
 fn draw(at: RevisionKey) -> u32 {
     const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -95,6 +103,62 @@ struct Rebalancer<'a> {
 }
 
 impl Rebalancer<'_> {
+    #[seeded_bug(DeletedKeysBug::RunsNotFound, changes.is_drawn(self.chunk_keys) => false)]
+    fn update(&mut self, fence: &[u8], changes: Changes) -> Result<()> {
+        // It may have been merged with an earlier one since.
+        let chunk = self.counts.bounds(fence);
+        let (fence, count) = (chunk.fence.clone(), chunk.count);
+        if count == 0 {
+            index_rows::put(self.batch, &fence, 0);
+            self.merge_empty_neighbors(&fence);
+        } else if changes.was_empty && count <= self.chunk_keys && self.is_empty_in_snapshot(&fence) {
+            self.separate_new_keys(&fence)?;
+            if changes.is_drawn(self.chunk_keys.min(NEIGHBORS_MAX))
+                && let Some(fence) = self.merge_fragments(&fence)
+            {
+                self.split(&fence)?;
+            }
+        // A chunk is read once in as many deletions as it should have keys, so each of them costs a few rows.
+        } else if changes.is_drawn(self.chunk_keys) {
+            let merged = self.merge_fragments(&fence);
+            let fence = merged.unwrap_or_else(|| self.merge_small_neighbors(fence));
+            self.split(&fence)?;
+        } else if changes.was_empty || count > 2 * self.chunk_keys {
+            self.split(&fence)?;
+        } else {
+            index_rows::put(self.batch, &fence, count);
+        }
+        Ok(())
+    }
+
+    /// Returns whether all live keys of the chunk at `fence` are uncommitted.
+    fn is_empty_in_snapshot(&self, fence: &[u8]) -> bool {
+        let (before, now) = (
+            self.reader.snapshot_counts.bounds(fence),
+            self.counts.bounds(fence),
+        );
+        before.count == 0 && before.end.is_none_or(|end| now.end.is_some_and(|own| own <= end))
+    }
+
+    /// Gives each key of such a chunk its own, with empty chunks between them.
+    fn separate_new_keys(&mut self, fence: &Bytes) -> Result<()> {
+        let chunk = self.counts.bounds(fence);
+        let bounds = (
+            Bound::Included(&fence[..]),
+            chunk
+                .end
+                .map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..])),
+        );
+        let mut pieces = vec![(fence.clone(), 0)];
+        for key in self.reader.uncommitted_live_keys(bounds) {
+            pieces.pop_if(|(empty, _)| empty == key);
+            pieces.push((Bytes::copy_from_slice(key), 1));
+            pieces.push(([key, &[0]].concat().into(), 0));
+        }
+        pieces.pop_if(|(empty, _)| Some(&*empty) == chunk.end);
+        self.replace(fence, &pieces)
+    }
+
     /// Reads the chunk at `fence`, and replaces it by the pieces that a [`Splitter`] chooses.
     fn split(&mut self, fence: &Bytes) -> Result<()> {
         let (chunk, keys) = (self.counts.bounds(fence), self.chunk_keys);
@@ -110,15 +174,19 @@ impl Rebalancer<'_> {
             Ok(ControlFlow::Continue(()))
         })?;
         pieces.push(splitter.finish());
-        if pieces.iter().map(|(_, count)| count).sum::<u64>() != chunk.count {
+        self.replace(fence, &pieces)
+    }
+
+    fn replace(&mut self, fence: &Bytes, pieces: &[(Bytes, u64)]) -> Result<()> {
+        if pieces.iter().map(|(_, count)| count).sum::<u64>() != self.counts.bounds(fence).count {
             return Err(Error::Corrupt(
                 "key count index does not match the stored keys".into(),
             ));
         }
         if pieces.len() > 1 {
-            self.counts.split(fence, &pieces);
+            self.counts.split(fence, pieces);
         }
-        for (fence, count) in &pieces {
+        for (fence, count) in pieces {
             index_rows::put(self.batch, fence, *count);
         }
         for (fence, _) in pieces.iter().filter(|(_, count)| *count == 0) {
@@ -138,15 +206,36 @@ impl Rebalancer<'_> {
         }
     }
 
-    /// Merges the chunk at `fence` with those of its neighbors that fit. Returns its new fence. Its row is not written.
+    /// Merges the chunk around `key` with the tiny and empty ones on both sides, if there are many. Returns its new fence.
+    /// Its row is not written.
+    #[seeded_bug(DeletedKeysBug::FragmentsKept, return None)]
+    fn merge_fragments(&mut self, key: &[u8]) -> Option<Bytes> {
+        let neighbors_max = self.chunk_keys.min(NEIGHBORS_MAX) as usize;
+        let is_tiny = |(_, count): &(Bytes, u64)| *count <= self.chunk_keys.div_ceil(8);
+        let own = self.counts.bounds(key);
+        let before = std::iter::successors(self.counts.before(key), |(fence, _)| self.counts.before(fence));
+        let after = std::iter::successors(self.next(key), |(fence, _)| self.next(fence));
+        let mut chunks = Vec::from_iter(before.take_while(is_tiny).take(neighbors_max));
+        chunks.reverse();
+        chunks.push((own.fence.clone(), own.count));
+        chunks.extend(after.take_while(is_tiny).take(neighbors_max));
+        if chunks.iter().filter(|(_, count)| *count > 0).count() <= neighbors_max / 4 {
+            return None;
+        }
+        chunks[1..].iter().for_each(|(fence, _)| self.merge(fence));
+        Some(chunks.swap_remove(0).0)
+    }
+
+    /// Merges the chunk at `fence` with those of its neighbors that fit and are not empty. Returns its new fence. Its row is
+    /// not written.
     fn merge_small_neighbors(&mut self, mut fence: Bytes) -> Bytes {
-        if let Some((previous, count)) = self.counts.before(&fence)
+        if let Some((previous, count @ 1..)) = self.counts.before(&fence)
             && count + self.counts.bounds(&fence).count <= self.chunk_keys
         {
             self.merge(&fence);
             fence = previous;
         }
-        if let Some((next, count)) = self.next(&fence)
+        if let Some((next, count @ 1..)) = self.next(&fence)
             && count + self.counts.bounds(&fence).count <= self.chunk_keys
         {
             self.merge(&next);

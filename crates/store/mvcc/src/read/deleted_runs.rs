@@ -10,10 +10,23 @@ use seeded_bugs::seeded_bug;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 impl<'a> Reader<'a> {
+    /// Iterates over the keys that are live after an uncommitted put.
+    pub(crate) fn uncommitted_live_keys(
+        &self,
+        bounds: Bounds<'_>,
+    ) -> impl DoubleEndedIterator<Item = &'a [u8]> + use<'a> {
+        let uncommitted = self
+            .overlay
+            .map(|overlay| overlay.range(bounds))
+            .unwrap_or_default();
+        let live = uncommitted.filter(|(_, versions)| !versions.newest().is_tombstone());
+        live.map(|(key, _)| &key[..])
+    }
+
     /// Returns the part of `bounds` with which a scan can continue after the deleted `key`; `None` unless that key is in
     /// an empty chunk. The result may be [empty](is_empty).
     #[seeded_bug(DeletedKeysBug::LiveChunkSkipped, chunk.count > 0 => chunk.count > 1)]
-    #[seeded_bug(DeletedKeysBug::UncommittedKeySkipped, self.overlay => self.overlay.filter(|_| false))]
+    #[seeded_bug(DeletedKeysBug::UncommittedKeySkipped, skipped => NO_KEYS)]
     pub(super) fn after_deleted<'b>(&self, key: &[u8], bounds: Bounds<'b>, order: Order) -> Option<Bounds<'b>>
     where
         'a: 'b,
@@ -28,13 +41,7 @@ impl<'a> Reader<'a> {
             Order::Ascending => (Excluded(key), end.map_or(Unbounded, Excluded)),
             Order::Descending => (Included(fence), Excluded(key)),
         };
-        let uncommitted = self
-            .overlay
-            .into_iter()
-            .flat_map(|overlay| overlay.range(skipped));
-        let mut created = uncommitted
-            .filter(|(_, versions)| !versions.newest().is_tombstone())
-            .map(|(key, _)| &key[..]);
+        let mut created = self.uncommitted_live_keys(skipped);
         Some(match order {
             Order::Ascending => match created.next().or(end) {
                 Some(next) => (Included(next), bounds.1),

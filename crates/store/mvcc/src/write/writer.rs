@@ -445,7 +445,7 @@ impl Writer {
         self.links.push((at, Link::new(at, replaced)));
         let is_live = kind == EventKind::Put;
         match (replaced, is_live) {
-            (None, true) => self.changed_chunks.create(&mut self.counts, &encoded.key)?,
+            (None, true) => self.changed_chunks.create(&mut self.counts, &encoded.key, at)?,
             (Some(_), false) => self.changed_chunks.delete(&mut self.counts, &encoded.key, at)?,
             (None, false) | (Some(_), true) => {}
         }

@@ -31,8 +31,48 @@ fn requests_read_few_rows_however_many_keys_were_deleted() {
 
 seeded_bugs::test_detection!(each_seeded_bug_is_found, DeletedKeysBug, || {
     !std::panic::catch_unwind(|| most_rows(1)).is_ok_and(|rows| rows <= ROWS_MAX)
+        || chunks_of_new_keys() > CHUNKS_MAX
         || !crate::random::is_like_the_model()
 });
+
+/// After a compaction, each scan there would make the engine pass its own tombstones.
+#[test]
+fn keys_come_and_go_among_deleted_ones_without_a_scan() {
+    let mut uses = Uses::new();
+    let earlier = Vec::from_iter((0..DELETED).map(|_| uses.random_key("queue/")));
+    uses.put(&earlier);
+    uses.delete(&earlier);
+    let before = uses.engine.calls(Operation::Scan);
+    for _ in 0..300 {
+        let keys = [(); 3].map(|()| uses.random_key("queue/"));
+        uses.put(&keys);
+        uses.delete(&keys);
+    }
+    assert_eq!(uses.engine.calls(Operation::Scan), before);
+}
+
+#[test]
+fn new_keys_soon_share_their_chunks() {
+    assert!(chunks_of_new_keys() <= CHUNKS_MAX, "{}", chunks_of_new_keys());
+}
+
+/// For 3,000 keys. Chunks of the usual size would be a hundred.
+const CHUNKS_MAX: usize = 250;
+
+/// Returns the most chunks after single puts in ascending, descending and random order.
+fn chunks_of_new_keys() -> usize {
+    let orders: [fn(u64) -> u64; 3] = [
+        |number| number,
+        |number| !number,
+        |number| SplitMix64(number).below(u64::MAX),
+    ];
+    let chunks = orders.map(|order| {
+        let mut uses = Uses::new();
+        (0..3000).for_each(|number| uses.put(&[bytes(&format!("{:016x}", order(number)))]));
+        uses.chunks()
+    });
+    chunks.into_iter().max().unwrap()
+}
 
 /// Otherwise the index would keep growing with the keys that once had deleted ones between them.
 #[test]

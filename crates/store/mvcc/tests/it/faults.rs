@@ -168,6 +168,7 @@ fn key_counts_that_would_overflow_are_corruption() {
         fixture.put("a", "1");
         fixture.put("b", "1");
         let mut batch = Batch::new();
+        batch.delete_range(ColumnFamily::Counts, "f", "g");
         for (fence, count) in ["f", "fb"].into_iter().zip(counts) {
             batch.put(ColumnFamily::Counts, fence, count.to_be_bytes().to_vec());
         }
