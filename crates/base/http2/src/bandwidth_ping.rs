@@ -4,6 +4,8 @@
 //! messages, such as lease renewals, this doubles the packets and wakeups on both sides. The client only uses the answer
 //! to enlarge its flow-control windows, and sets no timeout for it (`internal/transport/bdp_estimator.go`). So the answer
 //! can wait until there is enough data for the windows to matter. Every other ping is answered at once.
+//!
+//! The client takes the wait for a long round trip. Its windows therefore grow a few round trips later, once.
 
 use crate::frame::{self, flag};
 use crate::output::Output;
