@@ -86,18 +86,19 @@ impl Backend for Store {
     }
 
     /// Members reject long keys only while they know of this engine, so one can arrive in the log or in a snapshot.
+    /// The engine may rely on its limit, so it never sees such a key.
     fn write(&self, batch: Batch) -> Result<()> {
         let length = |op: &Op| match op {
             Op::Put(_, key, _) => key.len(),
             _ => 0,
         };
         let (longest, max) = (batch.ops().iter().map(length).max(), self.key_bytes_max());
-        match (self.engine.write(batch), longest) {
-            (Err(Error::Engine(cause)), Some(bytes)) if bytes > max => Err(Error::Engine(format!(
-                "{cause} (key of {bytes} bytes, limit of {max}: this data needs another storage engine than {})",
+        match longest.filter(|bytes| *bytes > max) {
+            Some(bytes) => Err(Error::Engine(format!(
+                "a key has {bytes} bytes, but the limit is {max}: this data needs another storage engine than {}",
                 self.name
             ))),
-            (written, _) => written,
+            None => self.engine.write(batch),
         }
     }
 

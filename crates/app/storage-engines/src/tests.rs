@@ -119,7 +119,7 @@ impl Backend for Limited {
 }
 
 #[test]
-fn a_failed_write_names_a_key_that_is_too_long() {
+fn a_key_that_is_too_long_does_not_reach_the_engine() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(added("own", |_, _| Ok(Arc::new(Limited))), dir.path()).unwrap();
     let error = |key: &'static str| {
@@ -128,5 +128,5 @@ fn a_failed_write_names_a_key_that_is_too_long() {
         store.write(batch).unwrap_err().to_string()
     };
     assert!(error("1234").ends_with("error 22"));
-    assert!(error("12345").contains("error 22 (key of 5 bytes, limit of 4"));
+    assert!(error("12345").contains("a key has 5 bytes, but the limit is 4"));
 }
