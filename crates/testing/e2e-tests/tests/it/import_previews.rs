@@ -41,7 +41,7 @@ fn stat(pid: i32) -> Option<Vec<String>> {
     Some(stat.rsplit_once(") ")?.1.split(' ').map(str::to_owned).collect())
 }
 
-/// Uploads a file that takes a while, and stops its parser once that is confined.
+/// Uploads a file that takes a while, and stops its parser once that is confined and has greeted the member.
 async fn stopped_parser(cluster: &Cluster) -> anyhow::Result<(TcpStream, Pid)> {
     let member = cluster.members[0].pid().context("the member runs")?.to_string();
     let is_parser = |pid: &i32| {
@@ -51,7 +51,16 @@ async fn stopped_parser(cluster: &Cluster) -> anyhow::Result<(TcpStream, Pid)> {
                 .take(5)
                 .eq(["Max", "open", "files", "0", "0"])
         };
-        stat(*pid).is_some_and(|fields| fields[1] == member) && limits().lines().any(opens_nothing)
+        let has_read_the_file = || {
+            let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+            let memory = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
+            memory
+                .and_then(|text| text.split_whitespace().next()?.parse::<u64>().ok())
+                .is_some_and(|kib| kib > 8 << 10)
+        };
+        stat(*pid).is_some_and(|fields| fields[1] == member)
+            && limits().lines().any(opens_nothing)
+            && has_read_the_file()
     };
     let stream = upload(cluster, "a.yaml", &format!("a: 1\n{}", "---\n".repeat(3 << 20))).await?;
     let find = async {
