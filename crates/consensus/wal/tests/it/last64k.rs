@@ -204,7 +204,7 @@ fn corruption_before_a_durable_group_is_never_truncated() {
                 Err(error @ Error::Corrupt { .. }) => {
                     let text = error.to_string();
                     assert!(
-                        text.contains("Remove this member"),
+                        text.contains("rebuild this member"),
                         "the message does not say what to do: {text}"
                     );
                 }
