@@ -11,7 +11,7 @@ use seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 const LEASES_MAX: usize = 1000;
@@ -22,8 +22,8 @@ seeded_bugs::declare! {
     pub enum RenewalBug {
         /// A client gets the result for another client's lease.
         WrongPosition,
-        /// A client gets the result of a batch that was sent before its request.
-        JoinsSentBatch,
+        /// The leases of a batch that was sent stay in the next one.
+        SentLeasesKept,
     }
 }
 
@@ -65,29 +65,23 @@ pub(crate) struct RenewalBatches(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// The leases of the batch that has not been sent yet.
-    leases: Vec<LeaseId>,
-    /// Receives the TTLs of that batch; `None` if there is no such batch.
-    results: Option<watch::Receiver<Vec<i64>>>,
+    /// The batch that has not been sent yet. It has a task unless it is empty.
+    next: Batch,
     /// When the last batch was sent, and a channel that is closed when it has ended.
     last_sent: Option<(Instant, oneshot::Receiver<()>)>,
 }
 
-impl State {
-    /// Returns the leases, and a sender to drop when the leader has answered.
-    #[seeded_bug(RenewalBug::JoinsSentBatch, self.results = None => ())]
-    fn take_batch(&mut self) -> (Vec<LeaseId>, oneshot::Sender<()>) {
-        self.results = None;
-        let (in_flight, ended) = oneshot::channel();
-        self.last_sent = Some((Instant::now(), ended));
-        (std::mem::take(&mut self.leases), in_flight)
-    }
+#[derive(Default)]
+struct Batch {
+    leases: Vec<LeaseId>,
+    /// The number of each client's leases, and the channel for their TTLs. A shared `watch` channel would wake the clients
+    /// in a random order, which the simulator can't repeat.
+    clients: Vec<(usize, oneshot::Sender<Vec<i64>>)>,
 }
 
 impl RenewalBatches {
     /// Adds leases to the next batch. On a quiet member, that is sent at once. `send` returns the TTLs of the first leases
     /// that it gets, and so does this function. That can be none of them.
-    #[seeded_bug(RenewalBug::WrongPosition, first => 0)]
     pub(crate) async fn renew<F>(
         &self,
         leases: &[LeaseId],
@@ -95,49 +89,61 @@ impl RenewalBatches {
         send: impl FnOnce(Vec<LeaseId>) -> F + Send + 'static,
     ) -> Vec<i64>
     where
-        F: Future<Output = Vec<i64>> + Send,
+        F: Future<Output = Vec<i64>> + Send + 'static,
     {
-        let (first, mut results) = {
+        let (sender, ttls) = oneshot::channel();
+        {
             let state = &mut *self.0.lock();
-            let waiting = state.leases.len();
-            if waiting + leases.len() > LEASES_MAX {
+            if state.next.leases.len() + leases.len() > LEASES_MAX {
                 return Vec::new();
             }
-            state.leases.extend_from_slice(leases);
-            let results = state.results.get_or_insert_with(|| {
-                let last_sent = state.last_sent.take();
-                let (state, (sender, results)) = (Arc::clone(&self.0), watch::channel(Vec::new()));
+            if state.next.clients.is_empty() {
                 // A task, because the client that has begun the batch may leave.
-                tokio::spawn(async move {
-                    match (last_sent, pace) {
-                        (Some((sent, _)), Pace::Every(interval)) if sent.elapsed() < interval => {
-                            sleep_until(sent + interval).await;
-                        }
-                        (Some((sent, ended)), Pace::AfterAnswer(wait)) if sent.elapsed() < wait => {
-                            let _ = timeout_at(sent + wait, ended).await;
-                        }
-                        _ => {}
-                    }
-                    let (batch, _in_flight) = state.lock().take_batch();
-                    tokio::select! {
-                        biased;
-                        () = sender.closed() => {}
-                        ttls = send(batch) => drop(sender.send(ttls)),
-                    }
-                });
-                results
-            });
-            (waiting, results.clone())
-        };
-        // An aborted batch leaves the results empty.
-        let _ = results.changed().await;
-        results
-            .borrow()
-            .iter()
-            .skip(first)
-            .take(leases.len())
-            .copied()
-            .collect()
+                tokio::spawn(forward(Arc::clone(&self.0), state.last_sent.take(), pace, send));
+            }
+            state.next.leases.extend_from_slice(leases);
+            state.next.clients.push((leases.len(), sender));
+        }
+        ttls.await.unwrap_or_default()
+    }
+}
+
+/// Sends the next batch when it is due, and answers its clients.
+#[seeded_bug(RenewalBug::WrongPosition, ttls.by_ref().take(count).collect() => ttls.clone().take(count).collect())]
+#[seeded_bug(RenewalBug::SentLeasesKept, std::mem::take(&mut state.next) => { let sent = _; state.next.leases.clone_from(&sent.leases); sent })]
+async fn forward<F: Future<Output = Vec<i64>>>(
+    state: Arc<Mutex<State>>,
+    last_sent: Option<(Instant, oneshot::Receiver<()>)>,
+    pace: Pace,
+    send: impl FnOnce(Vec<LeaseId>) -> F,
+) {
+    match (last_sent, pace) {
+        (Some((sent, _)), Pace::Every(interval)) if sent.elapsed() < interval => {
+            sleep_until(sent + interval).await
+        }
+        (Some((sent, ended)), Pace::AfterAnswer(wait)) if sent.elapsed() < wait => {
+            let _ = timeout_at(sent + wait, ended).await;
+        }
+        _ => {}
+    }
+    let (_in_flight, ended) = oneshot::channel();
+    let Batch { leases, mut clients } = {
+        let mut state = state.lock();
+        state.last_sent = Some((Instant::now(), ended));
+        std::mem::take(&mut state.next)
+    };
+    let abandoned = async {
+        for (_, client) in &mut clients {
+            client.closed().await;
+        }
+    };
+    let mut ttls = tokio::select! {
+        biased;
+        () = abandoned => return,
+        ttls = send(leases) => ttls.into_iter(),
+    };
+    for (count, client) in clients {
+        let _ = client.send(ttls.by_ref().take(count).collect());
     }
 }
 

@@ -89,7 +89,7 @@ fn play<E: Engine>(seeds: u64, steps: usize) {
 }
 
 /// Returns whether the store behaves like the model, also for requests that are written in several batches.
-pub fn is_like_the_model() -> bool {
+pub(crate) fn is_like_the_model() -> bool {
     (0..MEMORY_SEEDS).all(|seed| {
         let small = || Run::<MemoryBackend>::new(seed).steps(200);
         std::panic::catch_unwind(|| (small(), large::play::<MemoryBackend>(seed))).is_ok()

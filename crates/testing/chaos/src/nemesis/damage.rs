@@ -23,6 +23,7 @@ const DETECTION_TIME: Duration = Duration::from_secs(3);
 
 /// Parts of the messages that ask the operator to replace a member.
 const ADVICE: [&str; 5] = [
+    // Only earlier releases say this.
     "Remove this member",
     "rebuild this member",
     "replace the member",
