@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -135,10 +134,10 @@ func watchThroughFailures(c *cluster, libraries []string) bool {
 	passed := true
 	for _, w := range all {
 		canceled, missed := w.count("compacted", "ended"), *quietWatchers-w.count("changed")
-		check(json.NewEncoder(os.Stdout).Encode(map[string]any{
+		emit(fmt.Sprintf("watchers-%s-%d", w.library, *quietWatchers), map[string]any{
 			"library": w.library, "watchers": *quietWatchers, "canceled": canceled, "canceled_by_compaction": w.count("compacted"),
 			"missed_final_change": missed, "writes_per_second": rate, "compactions": load.compactions.Load(),
-		}))
+		})
 		passed = passed && canceled+missed == 0
 	}
 	return passed

@@ -10,33 +10,43 @@ import (
 
 var label = flag.String("label", "", "print results for scripts/charts, under this server and round, such as etcd.1")
 
-// report prints the result of a phase as one line of JSON.
+// emit prints the result of a case as one line of JSON.
+func emit(name string, result any) {
+	if *label != "" {
+		result = map[string]any{
+			"workload": "fleet",
+			"label":    name + "/3." + *label,
+			"command":  "fleet " + strings.Join(os.Args[1:], " "),
+			"phases":   []any{},
+			"figures":  result,
+		}
+	}
+	check(json.NewEncoder(os.Stdout).Encode(result))
+}
+
+// report prints the result of a phase.
 func report(phase string, figures map[string]any, lost map[string]int) {
-	line := figures
 	if *label == "" {
-		line["phase"], line["lost"] = phase, lost
+		figures["phase"], figures["lost"] = phase, lost
 	} else {
 		for kind, count := range lost {
 			figures["lost "+kind] = count
 		}
-		line = map[string]any{
-			"workload": "fleet",
-			"label":    fmt.Sprintf("fleet-%d-%d-%s/3.%s", *size, *users, phase, *label),
-			"command":  "fleet " + strings.Join(os.Args[1:], " "),
-			"phases":   []any{},
-			"figures":  figures,
-		}
 	}
-	check(json.NewEncoder(os.Stdout).Encode(line))
+	emit(fmt.Sprintf("fleet-%d-%d-%s", *size, *users, phase), figures)
 }
 
-// reportScenario prints what one library has lost in a scenario as one line of JSON.
+// reportScenario prints what one library has lost in a scenario.
 func reportScenario(scenario, route, library string, writes int, lost losses) {
-	check(json.NewEncoder(os.Stdout).Encode(struct {
+	name := fmt.Sprintf("library-%s-%d-%s-%s", library, *size, scenario, route)
+	if *tuned {
+		name += "-tuned"
+	}
+	emit(name, struct {
 		Scenario string `json:"scenario"`
 		Route    string `json:"route"`
 		Library  string `json:"library"`
 		Expected int    `json:"expected_events"`
 		losses
-	}{scenario, route, library, writes * *size, lost}))
+	}{scenario, route, library, writes * *size, lost})
 }
