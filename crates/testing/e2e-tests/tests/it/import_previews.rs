@@ -51,16 +51,7 @@ async fn stopped_parser(cluster: &Cluster) -> anyhow::Result<(TcpStream, Pid)> {
                 .take(5)
                 .eq(["Max", "open", "files", "0", "0"])
         };
-        let has_read_the_file = || {
-            let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-            let memory = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
-            memory
-                .and_then(|text| text.split_whitespace().next()?.parse::<u64>().ok())
-                .is_some_and(|kib| kib > 8 << 10)
-        };
-        stat(*pid).is_some_and(|fields| fields[1] == member)
-            && limits().lines().any(opens_nothing)
-            && has_read_the_file()
+        stat(*pid).is_some_and(|fields| fields[1] == member) && limits().lines().any(opens_nothing)
     };
     let stream = upload(cluster, "a.yaml", &format!("a: 1\n{}", "---\n".repeat(3 << 20))).await?;
     let find = async {
@@ -76,6 +67,12 @@ async fn stopped_parser(cluster: &Cluster) -> anyhow::Result<(TcpStream, Pid)> {
         }
     };
     let pid = tokio::time::timeout(PATIENCE, find).await??;
+    // The greeting follows the confinement after a few system calls, long before two more ticks of CPU time.
+    let user_ticks = || stat(pid.as_raw_pid()).and_then(|fields| fields[11].parse::<u64>().ok());
+    let confined = user_ticks().context("the parser has ended")?;
+    while user_ticks().context("the parser has ended")? < confined + 2 {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
     kill_process(pid, Signal::STOP)?;
     Ok((stream, pid))
 }
