@@ -68,6 +68,13 @@ impl Build {
         Ok((output.status.success(), text))
     }
 
+    /// Runs `quoratectl`, which must succeed. Returns its output.
+    pub(crate) fn ctl(&self, args: &[&str]) -> Result<String> {
+        let (success, output) = self.run("quoratectl", args)?;
+        ensure!(success, "quoratectl failed: {output}");
+        Ok(output)
+    }
+
     /// Runs `quorateutl`, which must succeed. Returns its output.
     pub(crate) fn utl(&self, args: &[impl AsRef<OsStr>]) -> Result<String> {
         let (success, output) = self.run("quorateutl", args)?;

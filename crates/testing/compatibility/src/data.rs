@@ -6,11 +6,10 @@
 mod content;
 mod sample;
 
-use crate::{Build, TIMEOUT};
+use crate::{Build, TIMEOUT, archive};
 use anyhow::{Context, Result, bail, ensure};
 use e2e_tests::{Cluster, Member, Setup, eventually};
 use std::path::Path;
-use std::process::Command;
 
 /// The description of the data in a recorded release.
 pub const CONTENT: &str = "content.txt";
@@ -83,18 +82,7 @@ pub async fn record(build: &Build, dir: &Path) -> Result<()> {
     }
     for name in names {
         let archive = dir.join(format!("{name}.tar.gz"));
-        tar(
-            &[
-                "--create",
-                "--sparse",
-                "--owner=0",
-                "--group=0",
-                "--numeric-owner",
-                name,
-            ],
-            &archive,
-            &work,
-        )?;
+        archive::pack(&work, name, &archive)?;
         check(build, &archive)
             .await
             .context("the release cannot read its own data")?;
@@ -130,7 +118,7 @@ pub async fn check(build: &Build, archive: &Path) -> Result<()> {
             .and_then(|name| name.strip_suffix(".tar.gz"))
             .context("not an archive")?;
         let mut cluster = build.prepare(Setup::default(), 1);
-        tar(&["--extract", "--no-same-owner"], archive, cluster.dir())?;
+        archive::unpack(archive, cluster.dir())?;
         let keeps_members = install(build, &mut cluster, name)?;
         start(&mut cluster).await?;
         let expected = std::fs::read_to_string(archive.with_file_name(CONTENT))?;
@@ -189,7 +177,7 @@ fn backup_flags(work: &Path, name: &str) -> Vec<String> {
 }
 
 /// Starts the only member, and waits until it is ready. Needs no user, unlike a read.
-async fn start(cluster: &mut Cluster) -> Result<()> {
+pub(crate) async fn start(cluster: &mut Cluster) -> Result<()> {
     let member = &mut cluster.members[0];
     member.start();
     let ready = async {
@@ -210,19 +198,4 @@ fn set_flag(member: &mut Member, name: &str, value: &str) {
 
 fn text(path: &Path) -> String {
     path.display().to_string()
-}
-
-fn tar(args: &[&str], archive: &Path, dir: &Path) -> Result<()> {
-    let mut command = Command::new("tar");
-    command
-        .args(["--gzip", "--file"])
-        .arg(archive)
-        .arg("--directory")
-        .arg(dir)
-        .args(args);
-    ensure!(
-        command.status().context("cannot run tar")?.success(),
-        "tar failed"
-    );
-    Ok(())
 }

@@ -3,14 +3,17 @@
 //! - [`surface`]: flags, YAML keys, commands, routes, metrics and the items of `proto/`.
 //! - [`json`]: the output of the tools for scripts.
 //! - [`data`]: data directories, snapshots and backups.
+//! - [`files`]: authors, exports and the folder of a production setup.
 //! - [`meaning`]: the effect of the same settings, certificates and requests.
 //! - [`rolling`]: clusters whose members run two versions.
 //!
 //! `releases/` has a directory for each release, with its surface and its data. All checks use only the programs of a
 //! [`Build`], so the same code records an old release and tests a new one.
 
+mod archive;
 mod build;
 pub mod data;
+pub mod files;
 pub mod json;
 pub mod meaning;
 pub mod rolling;

@@ -1,7 +1,7 @@
 //! Records a release, or compares two builds.
 
 use anyhow::{Context, Result, ensure};
-use compatibility::{Build, data, json, meaning, releases_dir, rolling, surface};
+use compatibility::{Build, data, files, json, meaning, releases_dir, rolling, surface};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -57,6 +57,7 @@ async fn record(name: &str, build: &Path, source: Option<&Path>) -> Result<()> {
     let dir = tempfile::tempdir_in(releases_dir())?;
     data::record(&build, dir.path()).await?;
     if let Some(source) = source {
+        files::record(&build, dir.path()).await?;
         for (file, items) in [
             (surface::FILE, surface::record(&build, source).await?),
             (json::FILE, json::record(&build).await?),

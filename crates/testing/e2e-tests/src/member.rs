@@ -184,12 +184,17 @@ impl Member {
     /// Configures a cluster of one member by a file with its addresses and further `settings`, instead of flags.
     pub fn use_config_file(&mut self, settings: &str) {
         let (name, client, peer) = (&self.name, self.endpoint(), self.peer_url());
-        let file = self.dir.join("node.yaml");
         let text = format!(
             "name: {name}\ndata-dir: {}\ninitial-cluster: {name}={peer}\nlisten-client-urls: {client}\n\
              advertise-client-urls: {client}\nlisten-peer-urls: {peer}\ninitial-advertise-peer-urls: {peer}\n{settings}",
             self.data_dir().display()
         );
+        self.set_config(&text);
+    }
+
+    /// Replaces all flags by a configuration file with this text.
+    pub fn set_config(&mut self, text: &str) {
+        let file = self.dir.join("node.yaml");
         std::fs::write(&file, text).expect("a configuration file");
         self.args = vec![format!("--config-file={}", file.display())];
     }

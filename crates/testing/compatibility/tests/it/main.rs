@@ -2,6 +2,7 @@
 
 mod data;
 mod entry_point;
+mod files;
 mod json;
 mod surface;
 
