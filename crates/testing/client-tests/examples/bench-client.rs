@@ -3,13 +3,14 @@
 //!     QUORATE_BIN=… cargo run --release -p client-tests --example bench-client [PART]...
 //!
 //! The parts are `caches`, `calls`, `outage`, `handles`, `deposed` and `resume`. If `NGINX` names that program, `handles`
-//! also runs through it.
+//! also runs through it. Each result is a line for scripts/charts.
 
 use e2e_tests::{Cluster, Process, reserve_port};
 use etcd_client::{DeleteOptions, Txn, TxnOp};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use quorate_client::Client;
 use rustix::time::{ClockId, clock_gettime};
+use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -41,9 +42,18 @@ async fn main() -> Result {
     Ok(())
 }
 
+fn report(case: &str, figures: &[(&str, f64)]) {
+    let figures = Value::from_iter(figures.iter().copied());
+    let command = Vec::from_iter(std::env::args()).join(" ");
+    let label = format!("rust-{case}/3.quorate.1");
+    let run =
+        json!({"workload": "rust", "label": label, "command": command, "phases": [], "figures": figures});
+    println!("{run}");
+}
+
 /// Prints the median CPU time of this process for a call of each kind. The rounds alternate, because machines drift.
 async fn compare(
-    title: &str,
+    case: &str,
     mut first: impl AsyncFnMut() -> Result,
     mut second: impl AsyncFnMut() -> Result,
 ) -> Result {
@@ -61,28 +71,29 @@ async fn compare(
         times[round % 2].push((now()? - began) / CALLS);
     }
     let [first, second] = times.map(|mut times| *times.select_nth_unstable(ROUNDS / 2).1);
-    println!(
-        "{title}: {first:.1?} and {second:.1?}, ratio {:.2}",
-        first.div_duration_f64(second)
+    report(
+        case,
+        &[
+            ("first in ns", first.as_nanos() as f64),
+            ("second in ns", second.as_nanos() as f64),
+            ("ratio", first.div_duration_f64(second)),
+        ],
     );
     Ok(())
 }
 
 async fn calls(cluster: &Cluster, ours: &Client) -> Result {
     let timeout = etcd_client::ConnectOptions::new().with_timeout(Duration::from_secs(5));
-    for (name, options) in [
-        ("etcd-client", None),
-        ("etcd-client with the same timeout", Some(timeout)),
-    ] {
+    for (name, options) in [("default", None), ("timeout", Some(timeout))] {
         let mut theirs = etcd_client::Client::connect(cluster.endpoints(), options).await?;
         compare(
-            &format!("CPU time of a put, and with {name}"),
+            &format!("put-against-etcd-client-{name}"),
             async || Ok(ours.put("key", VALUE).await.map(drop)?),
             async || Ok(theirs.put("key", VALUE, None).await.map(drop)?),
         )
         .await?;
         compare(
-            &format!("CPU time of a get, and with {name}"),
+            &format!("get-against-etcd-client-{name}"),
             async || Ok(ours.get("key").await.map(drop)?),
             async || Ok(theirs.get("key", None).await.map(drop)?),
         )
@@ -121,9 +132,10 @@ async fn caches(cluster: &Cluster, client: &Client) -> Result {
     let before = resident_bytes()?;
     let large = client.cache("services/large/").await?;
     let data = key("large", 0).len() + VALUE.len();
-    println!(
-        "memory for 100,000 keys of {data} bytes: {:.2} times the data",
-        (resident_bytes()? - before) / (100_000 * data) as f64
+    let ratio = (resident_bytes()? - before) / (100_000 * data) as f64;
+    report(
+        "cache-memory",
+        &[("bytes per key", data as f64), ("ratio", ratio)],
     );
 
     let [large, small] = [
@@ -145,12 +157,7 @@ async fn caches(cluster: &Cluster, client: &Client) -> Result {
             Ok(())
         }
     });
-    compare(
-        "CPU time of a put and its update with 100,000 keys, and with 1,000",
-        large,
-        small,
-    )
-    .await
+    compare("cache-update-100000-against-1000", large, small).await
 }
 
 async fn outage(cluster: &mut Cluster, client: &Client) -> Result {
@@ -171,8 +178,12 @@ async fn outage(cluster: &mut Cluster, client: &Client) -> Result {
     tokio::time::sleep(Duration::from_secs(15)).await;
     let after = client.list("fleet/").await?;
     let kept = before.iter().filter(|kv| after.get(kv.key()) == Some(kv)).count();
-    println!(
-        "1,000 registrations were confirmed {took:.1?} after the members started again; {kept} were never deleted"
+    report(
+        "outage",
+        &[
+            ("seconds until confirmed", took.as_secs_f64()),
+            ("lost registrations", (registrations.len() - kept) as f64),
+        ],
     );
     Ok(())
 }
@@ -250,9 +261,13 @@ async fn handles(cluster: &mut Cluster, writer: &Client, name: &str, endpoints: 
     }
     let now = client.list(format!("{name}/")).await?;
     let kept = keys.iter().filter(|kv| now.get(kv.key()) == Some(kv)).count();
-    println!(
-        "{name}: at most {most} descriptors; of {COUNT} each, {received} watches got every event once, and {kept} \
-         registrations were never deleted"
+    report(
+        &format!("handles-{name}"),
+        &[
+            ("descriptors", most as f64),
+            ("watches with a wrong event", (COUNT - received) as f64),
+            ("lost registrations", (COUNT - kept) as f64),
+        ],
     );
     let ended = stream::iter(registrations).map(quorate_client::Registration::deregister);
     // Those that fail continue in the background.
@@ -261,9 +276,8 @@ async fn handles(cluster: &mut Cluster, writer: &Client, name: &str, endpoints: 
 }
 
 async fn deposed(cluster: &Cluster, client: &Client) -> Result {
-    let mut operator = cluster.client().await;
+    let (mut operator, mut longest) = (cluster.client().await, Duration::ZERO);
     for style in ["one long run", "short runs", "lost() in select!", "is_held()"] {
-        let mut longest = Duration::ZERO;
         for _ in 0..20 {
             let guard = client.lock("job").await?;
             let step = || sleep(Duration::from_millis(1));
@@ -283,8 +297,8 @@ async fn deposed(cluster: &Cluster, client: &Client) -> Result {
             tokio::join!(operator.delete("job/", all), work).0?;
             longest = longest.max(began.elapsed());
         }
-        println!("a deposed leader with {style} knew after at most {longest:.0?}");
     }
+    report("deposed", &[("longest in ms", longest.as_secs_f64() * 1000.0)]);
     Ok(())
 }
 
@@ -324,11 +338,14 @@ async fn resume(cluster: &mut Cluster, writer: &Client) -> Result {
         began.elapsed(),
         (sent_bytes(cluster).await? - loaded) / (loaded - empty),
     );
-    println!(
-        "{stale} of 16 caches were stale without a quorum; all were current {took:.1?} later, and had downloaded {:.3}% of \
-         their {:.0} MB",
-        share * 100.0,
-        (loaded - empty) / 1e6
+    report(
+        "resume",
+        &[
+            ("stale caches", stale as f64),
+            ("seconds until current", took.as_secs_f64()),
+            ("percent downloaded again", share * 100.0),
+            ("MB of data", (loaded - empty) / 1e6),
+        ],
     );
     Ok(())
 }
