@@ -1,5 +1,6 @@
 //! Compares the instructions of each operation with a ceiling. The count of callgrind is nearly the same on every run
-//! and machine, so a slower hot path is found without a clock.
+//! and machine, so a slower hot path is found without a clock. The ceilings apply to the optimization level that
+//! `scripts/prepare` sets.
 
 use prerequisites::needs;
 use std::collections::BTreeMap;
@@ -25,7 +26,7 @@ const RECORD: &str = "QUORATE_RECORD_COSTS";
 
 /// Fault: the path of every request has an additional copy, scan or allocation. Also fails for a ceiling far above the
 /// count, which would hide the next such fault.
-#[needs("valgrind", pinned_rust)]
+#[needs("valgrind", pinned_rust, "$CARGO_PROFILE_DEV_OPT_LEVEL")]
 #[test]
 #[cfg_attr(
     not(all(target_arch = "x86_64", debug_assertions)),
@@ -49,7 +50,7 @@ fn no_operation_takes_more_instructions_than_its_ceiling() {
     );
     assert!(
         wrong.is_empty(),
-        "{}\nIf this is intended, mention it in CHANGELOG.md and record it: {RECORD}=1 cargo test -p instruction-counts",
+        "{}\nIf this is intended, mention it in CHANGELOG.md and record it: {RECORD}=1 scripts/test instruction-counts",
         wrong.join("\n")
     );
 }
