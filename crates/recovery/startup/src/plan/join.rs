@@ -221,11 +221,14 @@ fn choose<'a, 'b>(
         .filter(|cluster| Some(rank(cluster)) == best);
     match (meant.next(), meant.next()) {
         (Some(cluster), None) => Ok(cluster),
-        (Some(one), Some(other)) => Err(Step::Wait(format!(
-            "the members at {} and {} have diverged, and both could be meant; stop one of them",
-            one.newest().url,
-            other.newest().url
-        ))),
+        (Some(one), Some(other)) => Err(Step::WaitReworded {
+            reason: format!(
+                "the members at {} and {} have diverged, and both could be meant; stop one of them",
+                one.newest().url,
+                other.newest().url
+            ),
+            formerly: "have different histories",
+        }),
         (None, _) => Err(not_listed(settings, clusters)),
     }
 }

@@ -148,6 +148,9 @@ fn after_yielding(
     Some(if has_answer {
         Step::Stop(Refusal::HasYielded, text)
     } else {
-        Step::Wait(text)
+        Step::WaitReworded {
+            reason: text,
+            formerly: "this member has yielded to another history",
+        }
     })
 }
