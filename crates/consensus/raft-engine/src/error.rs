@@ -15,7 +15,8 @@ pub enum Error {
     /// The log and the store do not match, or one of them was restored from an older copy.
     #[error(
         "log and store do not match: {0}. Put back the log and the store from the same point in time, or keep \
-         the files and rebuild this member from the others; if there is no other member, restore it from a backup"
+         the files and rebuild this member from the others (see docs/membership.md#replace-one-member); if there \
+         is no other member, restore it from a backup"
     )]
     Contradiction(String),
     /// `Bootstrap::New` or `Join` with a log that has entries, or `Restart` with an empty one.

@@ -26,8 +26,8 @@ pub enum Error {
     /// backup: truncating the log here would lose entries that it has acknowledged.
     #[error(
         "WAL is corrupt: {file} at offset {offset}: {reason}. Nothing was changed. Check the disk. If the member \
-         doesn't repair itself, keep its files and rebuild this member from the others; if there is no other member, \
-         restore it from a backup"
+         doesn't repair itself, keep its files and rebuild this member from the others (see \
+         docs/membership.md#replace-one-member); if there is no other member, restore it from a backup"
     )]
     Corrupt {
         /// File name within the directory of the log.
