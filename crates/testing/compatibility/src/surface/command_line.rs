@@ -29,6 +29,16 @@ const PRINTING: &[&str] = &[
     "completion fish",
 ];
 
+/// Commands that the help of their parent omits.
+const HIDDEN: &[(&str, &[&str])] = &[
+    ("quoratectl", &["check", "datascale"]),
+    ("quoratectl", &["downgrade"]),
+    ("quoratectl", &["lease", "owners"]),
+    ("quoratectl", &["ui"]),
+    ("quorateutl", &["downgrade"]),
+    ("quorateutl", &["migrate"]),
+];
+
 /// Returns items that the build may have. `literals` are those of the server's sources, which has flags that its help omits.
 pub(super) fn candidates(build: &Build, literals: &BTreeSet<String>) -> Result<Surface> {
     let mut items: Surface = PRINTING
@@ -50,6 +60,11 @@ pub(super) fn candidates(build: &Build, literals: &BTreeSet<String>) -> Result<S
         let global = flags_in(&(options + &build.run(program, &["--help"])?.1))?;
         items.extend(global.iter().map(|flag| format!("flag {program} {flag}")));
         add_command(build, program, &[], &global, &mut items)?;
+        for (_, path) in HIDDEN.iter().filter(|(owner, _)| *owner == program) {
+            if has_command(build, program, path)? {
+                add_command(build, program, path, &global, &mut items)?;
+            }
+        }
     }
     Ok(items)
 }
