@@ -5,7 +5,7 @@ mod tls_probe;
 use crate::context::Context;
 use crate::exit::Failure;
 use client::pb::etcdserverpb::StatusRequest;
-use client::{ConnectionFailure, Error, Outcome};
+use client::{Client, ConnectionFailure, Error, Outcome};
 use model::{Rejection, sentences};
 use std::time::Duration;
 
@@ -34,7 +34,8 @@ pub fn known(error: &Error) -> Option<&'static str> {
         (Some(RequestRefused), _) | (_, Some(Rejection::NoLeader)) => NO_LEADER,
         (Some(CertificateRequired), _) => "The server requires a client certificate: set --cert and --key.",
         (Some(CertificateRejected), _) => {
-            "The server rejected the client certificate: check --cert and --key, and that the server trusts their CA."
+            "The server rejected the client certificate: check --cert and --key, and that the server trusts their CA. If the \
+             certificate has expired or was revoked, you need a new one."
         }
         (Some(ServerExpectsTls), _) => EXPECTS_TLS,
         (Some(ServerLacksTls), _) => {
@@ -195,6 +196,20 @@ pub async fn lacks_tls(context: &Context) -> bool {
     futures::future::join_all(plain.map(tls_probe::requires_tls))
         .await
         .contains(&true)
+}
+
+/// Returns the advice for TLS settings with which no endpoint can be used. Unlike an outage, this does not end by itself.
+pub async fn of_tls(context: &Context, client: &Client) -> Option<&'static str> {
+    use ConnectionFailure::{CertificateRejected, CertificateRequired, ServerLacksTls, UntrustedServer};
+    if lacks_tls(context).await {
+        return Some(EXPECTS_TLS);
+    }
+    let status = tokio::time::timeout(context.timeout, client.status(StatusRequest {})).await;
+    let error = status.ok()?.err()?;
+    match error.connection_failure()? {
+        CertificateRejected | CertificateRequired | ServerLacksTls | UntrustedServer => known(&error),
+        _ => None,
+    }
 }
 
 /// Asks the endpoints for their state, if the error can have several causes.

@@ -19,7 +19,7 @@ use std::ffi::OsString;
 use std::io::BufRead;
 use std::os::unix::ffi::OsStringExt;
 use tokio::process;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -101,19 +101,31 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         child_input::warn_of_loss().await;
     }
     let watcher = client.watch(request);
-    let check = async {
-        // A watch tries again for ever, so no error would tell this.
-        tokio::time::sleep(context.timeout).await;
-        if crate::advice::lacks_tls(context).await {
-            print_error!("Warning: {}", crate::advice::EXPECTS_TLS);
-        }
-        std::future::pending().await
-    };
+    let (connected, is_connected) = watch::channel(false);
     tokio::select! {
-        ended = follow(watcher, context.printer, target.command, flags.stdin, None) => ended?,
-        () = check => {}
+        ended = follow(watcher, context.printer, target.command, flags.stdin, None, connected) => ended?,
+        Ok(()) = warn_of_tls_errors(context, &client, is_connected) => {}
     }
     Err(Failure::interrupted("watch is canceled by the server"))
+}
+
+/// Warns once for each interruption that TLS causes. A watch tries again forever, so no error would tell the user.
+async fn warn_of_tls_errors(
+    context: &Context,
+    client: &Client,
+    mut is_connected: watch::Receiver<bool>,
+) -> std::result::Result<(), watch::error::RecvError> {
+    loop {
+        is_connected.wait_for(|is_connected| !is_connected).await?;
+        tokio::time::sleep(context.timeout).await;
+        if *is_connected.borrow() {
+            continue;
+        }
+        if let Some(advice) = crate::advice::of_tls(context, client).await {
+            print_error!("Warning: {advice}");
+            is_connected.wait_for(|is_connected| *is_connected).await?;
+        }
+    }
 }
 
 type Environment = (Option<OsString>, Option<OsString>);
@@ -156,10 +168,11 @@ async fn follow(
     command: Vec<OsString>,
     passes_input: bool,
     mut progress_requests: Option<mpsc::Receiver<()>>,
+    connected: watch::Sender<bool>,
 ) -> Result {
     loop {
         let next = tokio::select! {
-            next = watcher.next() => next,
+            next = watcher.next_or_interruption() => next,
             Some(()) = async {
                 match &mut progress_requests {
                     Some(progress_requests) => progress_requests.recv().await,
@@ -171,8 +184,9 @@ async fn follow(
             }
         };
         match next {
-            Ok(response) if response.created => {}
-            Ok(response) => {
+            Ok(None) => _ = connected.send_replace(false),
+            Ok(Some(response)) if response.created => _ = connected.send_replace(true),
+            Ok(Some(response)) => {
                 if response.events.is_empty() {
                     print_line(format!("progress notify: {}", revision(&response.header)))?;
                 }
@@ -265,6 +279,7 @@ async fn interactive(context: &Context, env: Environment) -> Result {
                     command,
                     false,
                     Some(progress_requests),
+                    watch::Sender::new(false),
                 ));
             }
             Some(b"progress") => {

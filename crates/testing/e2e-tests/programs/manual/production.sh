@@ -140,6 +140,7 @@ await grep -q PUT watched
 run 'quorateutl setup renew shop'
 run 'quorateutl setup installer node1'
 await grep -q 'certificate was revoked.*"shop"' 10.0.0.1/journal
+await grep -q 'Warning: .*was revoked' watched
 kill $THIEF 2>/dev/null || true
 install node3 4
 for n in 1 2; do install node2 2 >printed && printed 'until it is restarted'; done
