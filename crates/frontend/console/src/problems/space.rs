@@ -12,12 +12,18 @@ pub(super) fn advice(status: Option<&MemberStatus>, health: Option<&MemberHealth
     let warning = "Compacted changes can no longer be rolled back.";
     // Only members with `compact-when-full` report this size. They free the space and clear the alarm by themselves.
     if let Some(live) = health.map(|health| health.live_bytes).filter(|live| *live > 0) {
-        return format!(
-            "Current keys take {} of the quota of {}. If that is most of it, delete those that are not needed: `quoratectl du` \
-             shows their sizes. The members then free the space and clear an alarm by themselves.",
-            size(live),
-            size(quota)
-        );
+        let (has_room, live, quota) = (live < quota / 4 * 3, size(live), size(quota));
+        return match has_room {
+            true => format!(
+                "Current keys take only {live} of the quota of {quota}, so nothing has to be deleted. The members free the \
+                 space by themselves, and then clear the alarm after `quota-alarm-clear-delay`. `quoratectl alarm disarm` \
+                 clears it at once."
+            ),
+            false => format!(
+                "Current keys take {live} of the quota of {quota}. If that is most of it, delete those that are not needed: \
+                 `quoratectl du` shows their sizes. The members then free the space and clear an alarm by themselves."
+            ),
+        };
     }
     match health.map(|health| health.history_bytes.min(used)) {
         _ if used < quota / 4 * 3 => format!(
@@ -76,6 +82,21 @@ mod tests {
             health.history_bytes = history << 20;
             let advice = advice(Some(&status), Some(&health), "");
             assert!(advice.starts_with(expected), "{advice}");
+        }
+    }
+
+    #[test]
+    fn nothing_has_to_be_deleted_once_the_current_keys_fit() {
+        for (live, expected) in [(7, "delete those"), (2, "`quoratectl alarm disarm`")] {
+            let status = MemberStatus {
+                db_in_use_bytes: 8 << 20,
+                db_quota_bytes: 8 << 20,
+                ..Default::default()
+            };
+            let mut health = MemberHealth::default();
+            health.live_bytes = live << 20;
+            let advice = advice(Some(&status), Some(&health), "");
+            assert!(advice.contains(expected), "{advice}");
         }
     }
 }
