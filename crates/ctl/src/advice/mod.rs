@@ -199,12 +199,12 @@ pub async fn lacks_tls(context: &Context) -> bool {
 }
 
 /// Returns the advice for TLS settings with which no endpoint can be used. Unlike an outage, this does not end by itself.
-pub async fn of_tls(context: &Context, client: &Client) -> Option<&'static str> {
+pub async fn of_tls(context: &Context, client: &Client, timeout: Duration) -> Option<&'static str> {
     use ConnectionFailure::{CertificateRejected, CertificateRequired, ServerLacksTls, UntrustedServer};
     if lacks_tls(context).await {
         return Some(EXPECTS_TLS);
     }
-    let status = tokio::time::timeout(context.timeout, client.status(StatusRequest {})).await;
+    let status = tokio::time::timeout(timeout, client.status(StatusRequest {})).await;
     let error = status.ok()?.err()?;
     match error.connection_failure()? {
         CertificateRejected | CertificateRequired | ServerLacksTls | UntrustedServer => known(&error),

@@ -15,12 +15,18 @@ use bytes::Bytes;
 use clap::{Args, FromArgMatches};
 use client::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use client::{Client, Watcher, kv};
+use std::convert::Infallible;
 use std::ffi::OsString;
 use std::io::BufRead;
 use std::os::unix::ffi::OsStringExt;
+use std::time::Duration;
 use tokio::process;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
+
+/// How often a watch without a connection looks for the cause.
+const TLS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
     path: "watch",
@@ -104,7 +110,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let (connected, is_connected) = watch::channel(false);
     tokio::select! {
         ended = follow(watcher, context.printer, target.command, flags.stdin, None, connected) => ended?,
-        Ok(()) = warn_of_tls_errors(context, &client, is_connected) => {}
+        never = warn_of_tls_errors(context, &client, is_connected) => match never {},
     }
     Err(Failure::interrupted("watch is canceled by the server"))
 }
@@ -114,18 +120,18 @@ async fn warn_of_tls_errors(
     context: &Context,
     client: &Client,
     mut is_connected: watch::Receiver<bool>,
-) -> std::result::Result<(), watch::error::RecvError> {
-    loop {
-        is_connected.wait_for(|is_connected| !is_connected).await?;
-        tokio::time::sleep(context.timeout).await;
+) -> Infallible {
+    while is_connected.wait_for(|is_connected| !is_connected).await.is_ok() {
+        tokio::time::sleep(TLS_CHECK_INTERVAL).await;
         if *is_connected.borrow() {
             continue;
         }
-        if let Some(advice) = crate::advice::of_tls(context, client).await {
+        if let Some(advice) = crate::advice::of_tls(context, client, TLS_CHECK_INTERVAL).await {
             print_error!("Warning: {advice}");
-            is_connected.wait_for(|is_connected| *is_connected).await?;
+            _ = is_connected.wait_for(|is_connected| *is_connected).await;
         }
     }
+    std::future::pending().await
 }
 
 type Environment = (Option<OsString>, Option<OsString>);
@@ -241,12 +247,16 @@ async fn interactive(context: &Context, env: Environment) -> Result {
         .client_without_timeout()
         .await
         .map_err(Failure::into_connection)?;
+    // Without a watch, there is nothing to warn about. All watches share one stream, so any of them can report its state.
+    let (connected, is_connected) = watch::channel(true);
+    let mut warnings = std::pin::pin!(warn_of_tls_errors(context, &client, is_connected));
     let mut lines = lines();
     let mut watches = JoinSet::new();
     let mut progress_senders: Vec<mpsc::Sender<()>> = Vec::new();
     loop {
         let line = tokio::select! {
             line = lines.recv() => line,
+            never = &mut warnings => match never {},
             // The program ends only on a failure. A watch that the server canceled has printed a message.
             Some(Ok(Err(failure))) = watches.join_next() => return Err(failure),
         };
@@ -279,7 +289,7 @@ async fn interactive(context: &Context, env: Environment) -> Result {
                     command,
                     false,
                     Some(progress_requests),
-                    watch::Sender::new(false),
+                    connected.clone(),
                 ));
             }
             Some(b"progress") => {
