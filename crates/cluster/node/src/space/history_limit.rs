@@ -26,9 +26,12 @@ impl Handle {
         self.node.wakeups.compact_when_full.wake();
     }
 
-    /// Returns the size of the store without its history. `None` without [`Handle::compact_when_full`], and until the keys
-    /// have been read after a start.
+    /// Returns the size of the store without its history. `None` without [`Handle::compact_when_full`], until the keys
+    /// have been read after a start, and while a member runs etcd, because history then still fills the store.
     pub fn live_size(&self) -> Option<u64> {
+        if self.node.options.peers.has_etcd_members() {
+            return None;
+        }
         Some(self.node.state.store.live_and_history_size()?.0)
     }
 }

@@ -1,5 +1,6 @@
 //! The advice for a store near its quota, by what fills it.
 
+use super::USED_PERCENT;
 use crate::pb::{MemberHealth, MemberStatus};
 
 /// `then` follows the commands that free the space.
@@ -12,12 +13,11 @@ pub(super) fn advice(status: Option<&MemberStatus>, health: Option<&MemberHealth
     let warning = "Compacted changes can no longer be rolled back.";
     // Only members with `compact-when-full` report this size. They free the space and clear the alarm by themselves.
     if let Some(live) = health.map(|health| health.live_bytes).filter(|live| *live > 0) {
-        let (has_room, live, quota) = (live < quota / 4 * 3, size(live), size(quota));
+        let (has_room, live, quota) = (live < quota / 100 * USED_PERCENT, size(live), size(quota));
         return match has_room {
             true => format!(
-                "Current keys take only {live} of the quota of {quota}, so nothing has to be deleted. The members free the \
-                 space by themselves, and then clear the alarm after `quota-alarm-clear-delay`. `quoratectl alarm disarm` \
-                 clears it at once."
+                "Current keys take only {live} of the quota of {quota}, so nothing has to be deleted. The members remove \
+                 old revisions by themselves. Run `quoratectl alarm disarm`."
             ),
             false => format!(
                 "Current keys take {live} of the quota of {quota}. If that is most of it, delete those that are not needed: \

@@ -121,3 +121,38 @@ async fn hashes_at_the_compacted_revision_are_equal() {
         previous = revision;
     }
 }
+
+/// Catches advice to wait for `compact-when-full`, which does nothing while a member runs etcd.
+#[needs(etcd)]
+#[tokio::test(flavor = "multi_thread")]
+async fn top_advises_a_compaction_while_a_member_runs_etcd() {
+    let mut cluster = Setup::default()
+        .flag("--quota-backend-bytes=1000000")
+        .own_flag(0, "--compact-when-full")
+        .own_flag(1, "--compact-when-full")
+        .prepare(3);
+    let etcd = etcd_binary();
+    for member in 0..3 {
+        set_program(&mut cluster, member, (member == 2).then_some(&etcd));
+    }
+    cluster.start_all();
+    cluster.wait_ready().await;
+    let client = Client::connect([cluster.members[2].endpoint()], None)
+        .await
+        .unwrap();
+    eventually(TIMEOUT, || async {
+        let put = client.clone().put("key", vec![0; 100_000], None).await;
+        ensure!(put.is_err_and(|error| error.to_string().contains("database space exceeded")));
+        Ok(())
+    })
+    .await;
+    eventually(TIMEOUT, || async {
+        let top = crate::ctl::quoratectl(&[cluster.members[0].endpoint()]).ok(&["top"]);
+        ensure!(
+            top.contains("The store is full") && top.contains("defrag"),
+            "{top}"
+        );
+        Ok(())
+    })
+    .await;
+}
