@@ -201,8 +201,8 @@ pub enum Error {
     },
     /// A checksum or the structure of the files is wrong, so their contents are lost.
     #[error(
-        "the store is corrupt: {0}. Check the disk. A member gets its data again from the others; if none of them has \
-         it, restore the cluster from a backup"
+        "the store is corrupt: {0}. Check the disk. If the member doesn't repair itself, rebuild it from the others (see \
+         docs/membership.md#replace-one-member); if none of them has the data, restore the cluster from a backup"
     )]
     Corrupt(String),
     /// Reading or writing failed, for example because the disk is full.
