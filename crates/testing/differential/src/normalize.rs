@@ -39,6 +39,12 @@ pub(crate) fn normalize(step: &Step, response: &mut DynamicMessage) {
             ] {
                 response.clear_field_by_name(field);
             }
+            // The other server can be any patch release.
+            if let Some(Value::String(version)) = response.get_field_by_name_mut("version")
+                && let Some(dot) = version.rfind('.')
+            {
+                version.truncate(dot);
+            }
         }
         _ => {}
     }
