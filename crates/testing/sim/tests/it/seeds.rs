@@ -42,6 +42,14 @@ fn faults_cause_no_violation_in_a_sample() {
     assert!(totals["answered"] > 0, "{totals:?}");
 }
 
+/// A follower with a corrupt log gets a delayed heartbeat from the time before the other follower's disk hung.
+#[test]
+fn an_old_heartbeat_lets_no_needed_member_stop() {
+    let seed = 1_799_144_003;
+    let config = Plot::Damage(Damage::HangingDisk).config(seed);
+    run_seed(seed, Some(config), false).unwrap_or_else(|failure| panic!("{failure}"));
+}
+
 full_tests! {
     faults_cause_no_violation => check_totals(&run(selected())),
 }

@@ -63,6 +63,8 @@ pub struct HealthMonitor {
     successor: Option<u64>,
     /// The members without which the leader could commit nothing. A follower knows that only of itself.
     needed: Vec<u64>,
+    /// Tick until which a follower counts as needed, because an older heartbeat can arrive after the one that said so.
+    needed_until: u64,
 }
 
 impl Default for HealthMonitor {
@@ -93,6 +95,7 @@ impl Default for HealthMonitor {
             asked_tick: 0,
             successor: None,
             needed: Vec::new(),
+            needed_until: 0,
         }
     }
 }
@@ -235,9 +238,12 @@ impl HealthMonitor {
     pub fn read_leader_report(&mut self, raft: &RaftNode, heartbeat: &Message) {
         if heartbeat.term >= raft.term() {
             self.leader_report = (reports::decode_leader(heartbeat.reject_hint), raft.now());
+            if heartbeat.reject_hint & reports::NEEDS_RECEIVER != 0 {
+                self.needed_until = raft.now() + raft.election_ticks();
+            }
             self.needed.clear();
             self.needed
-                .extend((heartbeat.reject_hint & reports::NEEDS_RECEIVER != 0).then_some(raft.id()));
+                .extend((raft.now() < self.needed_until).then_some(raft.id()));
         }
     }
 
