@@ -344,6 +344,8 @@ force-new-cluster: false
 # Vote even though log entries up to this index, and no further, were lost. The member logs the index while it waits.
 # Acknowledged writes are lost if they exist only on unreachable members.
 unsafe-accept-log-loss: 0
+# Unsafe behaviors of etcd to bring back, such as keep-revision. docs/safe-defaults.md lists the names.
+unsafe-allow: []
 # Don't sync writes to disk. A crash can then lose acknowledged writes.
 unsafe-no-fsync: false
 # Let a newly added member start without a quorum confirming that its ID is unused. The member logs the ID while it waits.

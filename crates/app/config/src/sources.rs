@@ -7,6 +7,7 @@ use crate::sections::discover::DEFAULT_INITIAL_CLUSTER;
 use crate::settings::{Settings, SettingsError, flag_name};
 use crate::{flag, readings};
 use std::net::{IpAddr, SocketAddr};
+use support::UnsafeAllow;
 
 /// A default that an image sets. A variable with the prefix `ETCD_` would collide with its flag, and a file would override it.
 pub(crate) const KEEP_ETCD_VERSION: &str = "QUORATE_KEEP_ETCD_VERSION";
@@ -25,6 +26,8 @@ pub fn load(
         (variables.iter()).any(|(name, value)| name == KEEP_ETCD_VERSION && value == "true");
     let socket = (variables.iter()).find(|(name, path)| name == PRIVATE_SOCKET && !path.is_empty());
     let private_url = socket.map(|(_, path)| format!("unix://{path}"));
+    let allowed = (variables.iter()).find(|(name, _)| name == UnsafeAllow::VARIABLE);
+    let allowed = allowed.map_or(String::new(), |(_, names)| names.clone());
     let file = match flags.values().config_file {
         file if file.is_empty() => (variables.iter())
             .find(|(name, _)| name == "ETCD_CONFIG_FILE")
@@ -44,6 +47,10 @@ pub fn load(
         }
         let mut config = Config::from_settings(&settings)?;
         config.keep_etcd_version = keeps_by_default && !settings.is_set("keep-cluster-version");
+        config
+            .unsafe_allow
+            .add_variable(&allowed)
+            .map_err(SettingsError)?;
         Ok(config)
     })
 }

@@ -28,6 +28,7 @@ pub fn start_settings(config: &Config) -> startup::Settings {
     settings.token.clone_from(&config.initial_cluster_token);
     settings.is_existing = config.join;
     settings.unused_member_id = config.unused_member_id.map(model::MemberId);
+    settings.unsafe_allow.clone_from(&config.unsafe_allow);
     settings.force_new_cluster = config.force_new_cluster;
     settings.restore_on_start = config.restore_on_start && config.backup.is_some();
     settings.target_voters = config.replacement.map(|policy| policy.target_voters);

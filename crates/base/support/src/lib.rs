@@ -7,6 +7,7 @@ pub mod links;
 mod random;
 mod seeds;
 mod settings_error;
+mod unsafe_allow;
 pub mod varint;
 
 pub use backoff::Backoff;
@@ -14,3 +15,4 @@ pub use random::{SplitMix64, mix};
 #[doc(hidden)]
 pub use seeds::{repetitions, seeds};
 pub use settings_error::SettingsError;
+pub use unsafe_allow::{Unsafe, UnsafeAllow};

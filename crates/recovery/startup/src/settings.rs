@@ -27,6 +27,8 @@ pub struct Settings {
     pub force_new_cluster: bool,
     /// `--unsafe-unused-member-id`: the operator states that no process has run with this ID.
     pub unused_member_id: Option<MemberId>,
+    /// `--unsafe-allow`.
+    pub unsafe_allow: support::UnsafeAllow,
     /// `--backup-restore-on-start`.
     pub restore_on_start: bool,
     /// `--target-voters`.

@@ -162,6 +162,8 @@ pub struct Config {
     pub reuse_port: bool,
     /// An ID with which no process has run, as the operator states.
     pub unused_member_id: Option<u64>,
+    /// The unsafe behaviors of etcd that the operator has asked for.
+    pub unsafe_allow: support::UnsafeAllow,
     /// Do not sync writes. A crash may lose all data.
     pub unsafe_no_fsync: bool,
     /// Remove all other members and continue alone.
@@ -325,6 +327,8 @@ impl Config {
             security: Security::of_member(&values, &mut warnings)?,
             reuse_port: values.socket_reuse_port,
             unused_member_id: derived::unused_member_id(&values.unsafe_unused_member_id)?,
+            unsafe_allow: (values.unsafe_allow.join(",").parse())
+                .map_err(|reason| SettingsError(format!("--unsafe-allow: {reason}")))?,
             unsafe_no_fsync: values.unsafe_no_fsync,
             force_new_cluster: values.force_new_cluster,
             features: Features::parse(&settings.feature_gates())?,

@@ -338,6 +338,8 @@ flags! {
             "Remove all other members and continue alone. Use only after a permanent loss of quorum";
         "unsafe-accept-log-loss" Unsigned, "INDEX", "0" => Full,
             "Vote even though log entries up to INDEX were lost. Can lose acknowledged writes";
+        "unsafe-allow" List, "NAMES", "" => Full,
+            "Unsafe behaviors of etcd to bring back, such as keep-revision. QUORATE_UNSAFE_ALLOW adds to them";
         "unsafe-no-fsync" Bool, "", "false" => Full,
             "Don't sync writes to disk, so a crash can lose data (for testing only)";
         "unsafe-unused-member-id" Text, "ID", "" => Full,
