@@ -12,11 +12,11 @@ use arc_swap::ArcSwap;
 use auth::{AuthStore, Principal, Tokens};
 use bytes::Bytes;
 use lease::{Lessor, rows};
-use membership::{Change, Cluster, RowFamily, SiteChange, Version};
+use membership::{Change, Cluster, Raise, RowFamily, SiteChange, Version};
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::{ClusterId, Command, LeaseId, LogIndex, MemberId, Rejection, Request, Response, Revision, Term};
-use mvcc::{RevisionChanges, Store, Writer};
+use mvcc::{Past, RevisionChanges, Store, Writer};
 use parking_lot::Mutex;
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::ops::Bound;
@@ -25,6 +25,17 @@ use storage::{Backend, ColumnFamily, Snapshot};
 
 /// First cluster version in which members store the remaining TTLs of leases.
 const STORES_CHECKPOINTS: Version = Version::new(3, 6);
+
+/// Key of the row in `meta` with the index of the last entry that some members, or any new one, must not receive.
+const HIDDEN_INDEX: &[u8] = b"hidden_index";
+
+/// Returns the index up to which other members must get a snapshot in place of the log, because the log has a [`Raise`],
+/// which would stop etcd and version 0.6.
+pub fn hidden_index(rows: &dyn Snapshot) -> Result<LogIndex, Error> {
+    let row = rows.get(ColumnFamily::Meta, HIDDEN_INDEX)?;
+    let index = row.and_then(|row| row[..].try_into().ok());
+    Ok(LogIndex(index.map_or(0, u64::from_be_bytes)))
+}
 
 /// Settings of a state machine.
 #[derive(Clone)]
@@ -236,7 +247,25 @@ impl StateMachine {
         Ok(Ok(()))
     }
 
-    /// Records that the entry which was just applied belongs to a forced recovery, so the next revisions may be reused.
+    /// Applies the entry that says that writes may have been lost. It must be alone in its batch.
+    pub fn raise_revision(&mut self, index: LogIndex, term: Term, raise: Raise) -> Result<(), Error> {
+        self.advance(index, term, None)?;
+        let past = if raise.has_unknown_past {
+            Past::Unknown
+        } else {
+            Past::Shared
+        };
+        let revision = raise.applied_to(self.writer.revision());
+        self.writer.skip_to(revision, past).map_err(Error::Keys)?;
+        // Without the first entry, the log is of no use to a new member.
+        let hidden = if raise.has_unknown_member { index.0 } else { 1 };
+        let hidden = hidden.max(hidden_index(self.writer.view().snapshot().as_ref())?.0);
+        (self.writer.batch()).put(ColumnFamily::Meta, HIDDEN_INDEX, hidden.to_be_bytes().to_vec());
+        Ok(())
+    }
+
+    /// Records that the entry which was just applied belongs to a recovery without a [`Raise`], so the next revisions may be
+    /// reused.
     #[doc(hidden)]
     pub fn note_fork(&mut self) {
         self.writer.note_fork();

@@ -1,7 +1,9 @@
 //! Membership changes and their encoding in the raft log.
 
+mod raise;
 mod site;
 
+pub use raise::Raise;
 pub use site::SiteChange;
 
 use crate::rows::json;

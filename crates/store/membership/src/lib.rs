@@ -24,7 +24,7 @@ mod v2_request;
 mod v2_store;
 mod version;
 
-pub use change::{Change, ChangeKind, SiteChange};
+pub use change::{Change, ChangeKind, Raise, SiteChange};
 pub use cluster::Cluster;
 pub use downgrade::{
     Downgrade, decide_cluster_version, is_downgraded, may_join, may_serve, validate_downgrade,

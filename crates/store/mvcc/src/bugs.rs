@@ -73,6 +73,12 @@ seeded_bugs::declare! {
         ReusedRevisionsTrusted,
         /// A member keeps its own floor when it installs the snapshot of another.
         FloorOutlivesStore,
+        /// A read at a revision that a recovery has skipped succeeds.
+        SkippedRevisionRead,
+        /// A watch continues from a revision that a recovery has skipped.
+        SkippedRevisionWatched,
+        /// A watch continues in the history of a restored snapshot, which may be that of another cluster.
+        ForeignHistoryWatched,
     }
 }
 

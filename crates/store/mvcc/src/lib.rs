@@ -111,6 +111,7 @@ pub use format::meta::{FORMAT, FORMAT_INITIAL};
 pub use format::sizes::Sizes;
 pub use format::version_key::row_key_bytes;
 pub use history::events::ChangesLimit;
+pub use history::gaps::Past;
 pub use history::large_revision::{History, LargeRevision, StoredEvent};
 pub use maintenance::downgrade::{downgrade, format_of};
 pub use maintenance::hash_cache::HashKv;

@@ -9,6 +9,7 @@ use crate::counts::index_rows;
 use crate::counts::page_cache::PageCountCache;
 use crate::counts::size_split::{LiveSize, PublishedSplit};
 use crate::format::meta::{CompactionProgress, STORE_META_KEY, StoreMeta};
+use crate::history::gaps::Gaps;
 use crate::history::index::HistoryIndex;
 use crate::maintenance::hash_cache::HashCache;
 use crate::row_cache::CachedBackend;
@@ -216,6 +217,7 @@ impl WriterState {
             snapshot: backend.snapshot()?,
             revision: meta.revision,
             compacted: meta.compacted,
+            gaps: Gaps::load(&*snapshot)?,
             page_counts: Arc::new(PageCountCache::default()),
             usage: None,
             _pin: pin.clone(),

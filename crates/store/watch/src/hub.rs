@@ -196,7 +196,8 @@ impl Hub {
     /// Updates the hub after a snapshot from the leader has replaced the store. Synced watchers read the revisions they
     /// missed from the history, or are canceled if changes of their keys are compacted.
     pub fn on_snapshot_installed(&self) {
-        self.shared.update(|state, _| {
+        self.shared.update(|state, wakers| {
+            state.cancel_lost(wakers);
             let revision = state.store.view().revision();
             state.skip_to_revision(revision);
         });

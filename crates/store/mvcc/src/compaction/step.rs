@@ -163,6 +163,7 @@ impl Store {
             counts: view.counts.clone(),
             count_history: view.count_history.clone(),
             history_index: view.history_index.clone(),
+            gaps: view.gaps.clone(),
             page_counts: view.page_counts.clone(),
             usage,
             _pin: state.next_pin(),

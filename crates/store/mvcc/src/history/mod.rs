@@ -2,6 +2,7 @@
 
 pub(crate) mod chains;
 pub(crate) mod events;
+pub(crate) mod gaps;
 pub(crate) mod index;
 pub(crate) mod key_span;
 pub(crate) mod large_revision;

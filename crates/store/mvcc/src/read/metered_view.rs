@@ -37,6 +37,10 @@ impl Read for MeteredView {
         self.view.compacted()
     }
 
+    fn is_skipped(&self, revision: Revision) -> bool {
+        self.view.is_skipped(revision)
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Kv>> {
         self.view.get(key)
     }

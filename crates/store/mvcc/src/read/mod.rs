@@ -25,6 +25,11 @@ pub trait Read {
     /// Returns the oldest readable revision; [`Revision::NEVER_COMPACTED`] before the first compaction.
     fn compacted(&self) -> Revision;
 
+    /// Returns whether a recovery has skipped a revision, which then counts as compacted.
+    fn is_skipped(&self, _revision: Revision) -> bool {
+        false
+    }
+
     /// Returns the newest version of `key`; `None` if it does not exist.
     fn get(&self, key: &[u8]) -> Result<Option<Kv>>;
 
@@ -48,7 +53,7 @@ pub trait Read {
             Ok(())
         } else if revision > self.revision().0 {
             Err(model::Rejection::FutureRevision.into())
-        } else if revision < self.compacted().0 {
+        } else if revision < self.compacted().0 || self.is_skipped(Revision(revision)) {
             Err(model::Rejection::Compacted.into())
         } else {
             Ok(())

@@ -8,6 +8,7 @@ use crate::counts::index::KeyCountIndex;
 use crate::counts::page_cache::PageCountCache;
 use crate::format::Row;
 use crate::history::chains::KeyHistory;
+use crate::history::gaps::Gaps;
 use crate::history::index::HistoryIndex;
 use crate::history::old_versions::OldVersions;
 use crate::write::overlay::{Overlay, Versions};
@@ -39,6 +40,8 @@ pub(crate) struct Reader<'a> {
     pub page_counts: Option<&'a PageCountCache>,
     pub revision: Revision,
     pub compacted: Revision,
+    /// Empty in a transaction that writes, whose result must be the same on a member that knows no gaps, such as etcd.
+    pub gaps: &'a Gaps,
     /// Charged for the responses of ranges while they are collected.
     pub memory: Option<&'a dyn ReadMemory>,
 }
@@ -49,7 +52,7 @@ impl<'a> Reader<'a> {
         match Revision(revision) {
             asked if asked > self.revision => Err(Rejection::FutureRevision.into()),
             Revision(..=0) => Ok(self.revision),
-            asked if asked < self.compacted => Err(Rejection::Compacted.into()),
+            asked if asked < self.compacted || self.gaps.contains(asked) => Err(Rejection::Compacted.into()),
             asked => {
                 self.history_index.want(asked);
                 Ok(asked)

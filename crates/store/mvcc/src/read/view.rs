@@ -8,6 +8,7 @@ use crate::counts::page_cache::PageCountCache;
 use crate::format::meta::CompactionProgress;
 use crate::format::{LogRow, Row};
 use crate::history::events::{self, ChangesLimit};
+use crate::history::gaps::Gaps;
 use crate::history::index::HistoryIndex;
 use crate::{EncodedRange, Error, Kv, Read, Result, RevisionChanges, UsageChanges};
 use bytes::Bytes;
@@ -29,6 +30,7 @@ pub struct View {
     pub(crate) history_index: Arc<HistoryIndex>,
     pub(crate) revision: Revision,
     pub(crate) compacted: Revision,
+    pub(crate) gaps: Gaps,
     pub(crate) page_counts: Arc<PageCountCache>,
     pub(crate) usage: Option<Arc<UsageChanges>>,
     /// Shared by the views between two compaction steps. A purge waits until the pins before its own are dropped.
@@ -59,6 +61,12 @@ impl View {
     /// those that are removed later stays in use.
     pub fn compacted_bytes(&self) -> Result<u64> {
         Ok(CompactionProgress::load(&*self.snapshot)?.reclaimed)
+    }
+
+    /// Returns the compacted revision for a watch that must not start at `start`, because its client may have seen writes
+    /// that a recovery has lost.
+    pub fn recovery_after(&self, start: Revision) -> Option<Revision> {
+        Some(self.gaps.blocking_watch(start)?.max(self.compacted))
     }
 
     /// Returns the history from revision `from` (inclusive) on, in whole revisions and in order. Empty if `from` is in
@@ -170,6 +178,7 @@ impl View {
             page_counts: Some(&self.page_counts),
             revision: self.revision,
             compacted: self.compacted,
+            gaps: &self.gaps,
             memory: None,
         }
     }
@@ -182,6 +191,10 @@ impl Read for View {
 
     fn compacted(&self) -> Revision {
         self.compacted
+    }
+
+    fn is_skipped(&self, revision: Revision) -> bool {
+        self.gaps.contains(revision)
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Kv>> {

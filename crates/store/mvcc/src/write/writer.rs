@@ -11,6 +11,7 @@ use crate::counts::index::KeyCountIndex;
 use crate::counts::rebalance::ChangedChunks;
 use crate::format::meta::{STORE_META_KEY, StoreMeta};
 use crate::format::{EncodedChange, ReplacedRow, version_key, version_kind};
+use crate::history::gaps::{Gaps, Past};
 use crate::history::index::{HistoryIndex, Link};
 use crate::history::key_span::KeySpan;
 use crate::read::reader::Reader;
@@ -43,6 +44,7 @@ pub struct Writer {
     /// Including finished requests that are not committed yet.
     pub(super) meta: StoreMeta,
     pub(super) floor: Floor,
+    gaps: Gaps,
     /// Including uncommitted changes, before chunks are split or merged.
     counts: KeyCountIndex,
     pub(super) count_history: CountHistory,
@@ -82,8 +84,10 @@ impl Writer {
         let (meta, floor, warmer) = (state.meta, state.floor, state.backend.warmer());
         drop(state);
         let counts = shared.view.load().counts.clone();
+        let gaps = shared.view.load().gaps.clone();
         Writer {
             shared,
+            gaps,
             base: None,
             committed: meta,
             meta,
@@ -211,6 +215,20 @@ impl Writer {
         Ok(())
     }
 
+    /// Continues at `revision`, because clients may have seen other writes with the revisions before it. Those count as
+    /// compacted, and the history so far stays readable. Must be alone in its batch.
+    pub fn skip_to(&mut self, revision: Revision, past: Past) -> Result<()> {
+        let StoreMeta {
+            revision: last,
+            compacted,
+            ..
+        } = self.meta;
+        self.import_position(revision, compacted)?;
+        self.gaps = self.gaps.with((last, revision), past, compacted);
+        self.gaps.save(&mut self.batch);
+        Ok(())
+    }
+
     /// Records that clients may have seen other writes with the next revisions, in a history that is lost. Takes effect
     /// with the next commit that has rows.
     #[doc(hidden)]
@@ -267,6 +285,7 @@ impl Writer {
         self.prefetched.clear();
         let view = View {
             snapshot: state.backend.snapshot()?,
+            gaps: base.gaps.clone(),
             counts: self.counts.clone(),
             count_history: base.count_history.clone(),
             history_index: base.history_index.clone(),
@@ -342,6 +361,7 @@ impl Writer {
             count_history: self.count_history.clone(),
             revision: meta.revision,
             compacted: meta.compacted,
+            gaps: self.gaps.clone(),
             page_counts: base.page_counts.clone(),
             usage: self.usage.as_ref().map(|(changes, _)| Arc::new(changes.clone())),
             _pin: state.pin.clone(),
@@ -427,6 +447,7 @@ impl Writer {
             page_counts: None,
             revision,
             compacted: self.meta.compacted,
+            gaps: Gaps::NONE,
             memory: None,
         }
     }

@@ -8,7 +8,7 @@ use crate::support::{Fixture, bytes};
 use ::support::SplitMix64;
 use bytes::Bytes;
 use model::{EventKind, KeyRange, Revision};
-use mvcc::{BulkLoad, CompactedSearch, HistoryGapBug, Read};
+use mvcc::{BulkLoad, CompactedSearch, HistoryGapBug, Past, Read};
 use std::ops::Bound;
 use std::sync::Arc;
 use storage::memory::MemoryBackend;
@@ -143,11 +143,12 @@ impl World {
 
     fn intervene(&mut self) {
         self.is_untouched = false;
-        match self.random.below(9) {
+        match self.random.below(12) {
             0 | 1 => self.compact_in_older_release(),
             2 | 3 => self.install_snapshot(),
             4 | 5 => self.raise_revision(),
             6 | 7 => self.lose_writes(),
+            8..11 => self.recover(),
             _ => {
                 (0..40).for_each(|_| self.write());
                 self.compact();
@@ -236,6 +237,47 @@ impl World {
             self.fixture.writer.commit().unwrap();
         }
         (0..self.random.below(60)).for_each(|_| self.write());
+    }
+
+    /// Clients see writes that a recovery then loses, and whose revisions it skips.
+    fn recover(&mut self) {
+        let (survivor, history, last) = (self.copy(), self.history.clone(), self.revision());
+        let keys = self.keys_at(last).unwrap();
+        for _ in 0..40 {
+            self.write();
+            self.add_client();
+        }
+        let (lost, past) = (self.revision(), self.random.pick(&[Past::Shared, Past::Unknown]));
+        let raised = self.clients.iter().map(|client| client.next).fold(lost, i64::max) + 1000;
+        (self.fixture, self.history) = (survivor, history);
+        self.fixture.writer.skip_to(Revision(raised), past).unwrap();
+        self.fixture.writer.commit().unwrap();
+        if self.random.one_in(2) {
+            self.restart();
+        }
+        (0..self.random.below(60)).for_each(|_| self.write());
+        let view = self.fixture.view();
+        for revision in last + 1..=lost + 1 {
+            assert_eq!(view.recovery_after(Revision(revision)), Some(Revision(raised)));
+            assert_eq!(self.keys_at(revision), None, "revision {revision} is readable");
+        }
+        assert_eq!(
+            view.recovery_after(Revision(last)).is_some(),
+            past == Past::Unknown
+        );
+        assert_eq!(view.recovery_after(Revision(raised)), None);
+        assert_eq!(
+            [last, raised].map(|at| self.keys_at(at)),
+            [Some(keys.clone()), Some(keys)]
+        );
+    }
+
+    fn keys_at(&self, revision: i64) -> Option<Vec<Bytes>> {
+        let read = self
+            .fixture
+            .view()
+            .chunk(&KeyRange::all(), None, revision, usize::MAX, usize::MAX, false);
+        read.ok().map(|chunk| chunk.kvs)
     }
 
     /// Returns the store that a snapshot file or an etcd would give, which has only the readable versions.

@@ -78,7 +78,10 @@ impl State {
         });
         stream.ids.insert(watch_id, id);
         queue.set_watchers(stream.ids.len());
-        self.schedule_resumed(id, view.compacted());
+        match view.recovery_after(Revision(request.start_revision)) {
+            Some(compacted) => self.cancel_compacted(id, compacted, wakers),
+            None => self.schedule_resumed(id, view.compacted()),
+        }
         Some(watch_id)
     }
 
@@ -136,6 +139,17 @@ impl State {
             ..Default::default()
         };
         watcher.queue.enqueue_control(response, Some(&watcher), wakers);
+    }
+
+    /// Cancels the watchers that have waited for a revision which a recovery has now skipped.
+    pub fn cancel_lost(&mut self, wakers: &mut Vec<Waker>) {
+        let view = self.store.view();
+        let ids = self.streams.values().flat_map(|stream| stream.ids.values());
+        let lost =
+            ids.filter_map(|id| Some((*id, view.recovery_after(self.watchers.get(*id)?.watcher.start)?)));
+        for (id, compacted) in Vec::from_iter(lost) {
+            self.cancel_compacted(id, compacted, wakers);
+        }
     }
 
     /// Sends a progress response for all watchers of a stream, unless one is unsynced or waits for its start revision.

@@ -1,0 +1,80 @@
+//! The log entry with which a cluster continues from a state that may lack acknowledged writes.
+//!
+//! It is a configuration change that changes no member, so that it is applied in a batch of its own. Its context is not
+//! JSON, so etcd and version 0.6 stop at it instead of continuing with other revisions than the rest of the cluster.
+
+use crate::ChangeKind;
+use crate::next_revision::MARGIN;
+use bytes::Bytes;
+use model::Revision;
+
+const PREFIX: &str = "quorate:recover:";
+
+/// Skips the revisions that a lost history may have used.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Raise {
+    /// The revision at which to continue, if the store is below it.
+    pub lowest: Revision,
+    /// Whether clients may have seen other writes with the earlier revisions too, as after a split brain, or after the
+    /// restore of another cluster's snapshot.
+    pub has_unknown_past: bool,
+    /// Whether a member has not confirmed that it knows this entry. It must then get a snapshot in its place.
+    pub has_unknown_member: bool,
+}
+
+impl Raise {
+    /// The type of the configuration change.
+    pub const KIND: ChangeKind = ChangeKind::Update;
+
+    /// Encodes the context of the configuration change.
+    pub fn encode(self) -> Bytes {
+        format!(
+            "{PREFIX}{}:{}:{}",
+            self.lowest.0, self.has_unknown_past, self.has_unknown_member
+        )
+        .into()
+    }
+
+    /// Decodes the context of a configuration change. Returns `None` for any other one.
+    pub fn decode(context: &[u8]) -> Option<Raise> {
+        let mut fields = str::from_utf8(context).ok()?.strip_prefix(PREFIX)?.split(':');
+        let raise = Raise {
+            lowest: Revision(fields.next()?.parse().ok()?),
+            has_unknown_past: fields.next()?.parse().ok()?,
+            has_unknown_member: fields.next()?.parse().ok()?,
+        };
+        // A revision close to the maximum would leave none for further writes.
+        (raise.lowest.0 < i64::MAX / 2 && fields.next().is_none()).then_some(raise)
+    }
+
+    /// Returns the revision with which a store at `current` continues. A margin on top of `lowest` would put the cluster
+    /// ahead of the clock, which is all that a later restore from an older snapshot can go by.
+    pub fn applied_to(self, current: Revision) -> Revision {
+        if self.lowest > current {
+            return self.lowest;
+        }
+        Revision(current.0.saturating_add(MARGIN))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Change, SiteChange};
+    use model::MemberId;
+
+    /// Fault: a program without this entry takes it for another change, and continues with its own revisions.
+    #[test]
+    fn only_its_own_decoder_accepts_it() {
+        let raise = Raise {
+            lowest: Revision(1 << 44),
+            has_unknown_past: true,
+            has_unknown_member: false,
+        };
+        let context = raise.encode();
+        assert_eq!(context, "quorate:recover:17592186044416:true:false");
+        assert_eq!(Raise::decode(&context), Some(raise));
+        assert_eq!(SiteChange::decode(Raise::KIND, MemberId(7), &context), None);
+        assert!(Change::decode(Raise::KIND, MemberId(7), &context).is_err());
+    }
+}
