@@ -342,7 +342,7 @@ auto-repair: true
 # Remove all other members and continue alone with this member's data. Use it only once, after a permanent loss of quorum.
 force-new-cluster: false
 # Vote even though log entries up to this index, and no further, were lost. The member logs the index while it waits.
-# Acknowledged writes are lost if they exist only on unreachable members.
+# Acknowledged writes are lost if no running voter has them. A value applies to one loss only.
 unsafe-accept-log-loss: 0
 # Unsafe behaviors of etcd to bring back, such as keep-revision. docs/safe-defaults.md lists the names.
 unsafe-allow: []

@@ -4,6 +4,7 @@ use crate::completion::words;
 use crate::{go, grammar};
 use clap::{ArgAction, Args, ValueHint};
 use std::time::Duration;
+use support::UnsafeAllow;
 
 /// Prefix of the environment variables.
 pub const PREFIX: &str = "ETCDCTL_";
@@ -104,6 +105,9 @@ pub struct Global {
         hide_default_value = true
     )]
     pub discovery_srv_name: String,
+    /// Unsafe behaviors of etcd to bring back, such as keep-revision
+    #[arg(value_name = "NAMES", long, global = true, env = UnsafeAllow::VARIABLE, default_value = "", hide_default_value = true, hide_env_values = true)]
+    pub unsafe_allow: UnsafeAllow,
     /// Print the values of all global flags to standard error
     #[arg(long, global = true)]
     pub debug: bool,

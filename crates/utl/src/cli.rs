@@ -11,6 +11,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 use storage_engines::{DEFAULT_NAME as DEFAULT_ENGINE, Engines};
+use support::UnsafeAllow;
 
 /// Manage Quorate and etcd snapshots, backups and data directories
 #[derive(Parser, Debug)]
@@ -35,6 +36,9 @@ pub struct Global {
     /// Output format: simple, table, json or fields
     #[arg(value_name = "FORMAT", add = words(&["simple", "table", "json", "fields"]), short, long, global = true, default_value = "simple")]
     pub write_out: String,
+    /// Unsafe behaviors of etcd to bring back, such as keep-revision
+    #[arg(value_name = "NAMES", long, global = true, env = UnsafeAllow::VARIABLE, default_value = "", hide_default_value = true, hide_env_values = true)]
+    pub unsafe_allow: UnsafeAllow,
 }
 
 /// The commands.
@@ -116,7 +120,7 @@ pub struct HashKv {
 
 #[derive(Subcommand, Debug)]
 pub enum Snapshot {
-    /// Create a data directory from a snapshot. This can reuse revisions, so prefer member restore
+    /// Create a data directory from a snapshot
     Restore(Box<Restore>),
     /// Verify a snapshot's checksum, and print its size and revision
     Status(Status),
@@ -175,7 +179,7 @@ pub struct NewMember {
     /// Name of this member
     #[arg(long, default_value = DEFAULT_NAME)]
     pub name: String,
-    /// Number of revisions to skip, so that clients never see a revision twice
+    /// Number of revisions to skip. The cluster skips enough by itself, unless the clock is wrong
     #[arg(value_name = "NUMBER", long, default_value = "0")]
     pub bump_revision: u64,
     /// Mark all earlier revisions as compacted. Required by --bump-revision

@@ -65,6 +65,8 @@ pub fn node_options(
         client_urls: texts(&config.advertise_client),
         bootstrap: node::Bootstrap::of(started),
         force_new_cluster: started.is_forced,
+        keeps_revision: config.unsafe_allow.allows(support::Unsafe::KeepRevision),
+        accepted_log_loss: config.accepted_log_loss,
         heartbeat: config.heartbeat,
         election_timeout: config.election_timeout,
         initial_election_tick_advance: config.election_tick_advance,

@@ -166,7 +166,6 @@ impl Running {
         node.raft().set_leader_priority(config.leader_priority);
         node.raft().set_one_round_trip(config.one_round_trip);
         node.raft().set_auto_handover(config.auto_handover);
-        node.raft().accept_log_loss(config.accepted_log_loss);
         if config.compact_when_full {
             node.compact_when_full();
         }

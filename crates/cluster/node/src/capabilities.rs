@@ -9,6 +9,7 @@
 //! | --- | --- |
 //! | `store-format-3` | changing the store to format 3 |
 //! | `site-changes` | demoting a voter in a switch of sites. From then on, new members get a snapshot instead of the log |
+//! | `raise-revision` | raising the revision after a restore or a loss. That cannot wait for all members, so `lifecycle/lost_writes.rs` has its own rule, and `--keep-cluster-version` has no effect on it |
 //! | `replica` | nothing; it tells automatic replacement to leave this learner alone |
 //!
 //! This check only covers the current members. A member running an earlier release may join later and will need a snapshot
@@ -44,6 +45,8 @@ pub(crate) enum Capability {
     StoreFormat3,
     /// The entries of [`membership::SiteChange`].
     SiteChanges,
+    /// The entry [`membership::Raise`].
+    Raise,
 }
 
 impl Capability {
@@ -52,6 +55,7 @@ impl Capability {
         match self {
             Capability::StoreFormat3 => "store-format-3",
             Capability::SiteChanges => "site-changes",
+            Capability::Raise => "raise-revision",
         }
     }
 }

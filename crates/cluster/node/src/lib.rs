@@ -99,6 +99,7 @@ pub use integrity::{IntegrityBug, OverlapBug};
 pub use jobs::job::WakeupBug;
 pub use lease::Handover as LeaseHandover;
 pub use lifecycle::backlog::StopBug;
+pub use lifecycle::lost_writes::RecoveryBug;
 pub use lifecycle::single_threaded::SingleThreadedNode;
 pub use options::environment::{Environment, LimitedMemory, SystemEnvironment, WithEvents};
 pub use options::log_archive::{AppliedEntry, LogArchive};

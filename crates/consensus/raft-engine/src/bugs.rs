@@ -57,12 +57,12 @@ seeded_bugs::declare! {
 seeded_bugs::declare! {
     /// Bugs in giving up lost entries that the simulator's runs with copied files must find.
     pub enum LogLossBug {
-        /// The reports of a majority are enough to give lost entries up.
-        AbsentVoterIgnored,
-        /// Once all voters have reported, a member votes for a log that is not the best.
+        /// A member that has given entries up votes for a log that is not the best.
         AnyLogWins,
-        /// The operator's consent to one loss also covers a later one.
-        LaterLossAccepted,
+        /// Its vote does not tell the candidate of the loss.
+        VoteWithoutRecord,
+        /// A leader begins its term without the record of the loss.
+        LossNotRecorded,
     }
 }
 

@@ -258,10 +258,11 @@ impl Handle {
         self.shared.saves_round_trips.store(is_enabled, Ordering::Relaxed);
     }
 
-    /// Lets this member vote and campaign although its log has lost synced entries up to `index`, from the next tick on.
-    /// Acknowledged writes are lost if only absent members have them. Has no effect on a loss beyond `index`.
-    pub fn accept_log_loss(&self, index: u64) {
-        self.shared.accepted_loss.store(index, Ordering::Relaxed);
+    /// Lets this member vote and campaign, from the next tick on, although its log has lost synced entries or
+    /// [was restored](crate::Options::is_restored). A leader that wins for that reason begins its term with `record`, which
+    /// must have one step and change no voter. `None` takes the permission back.
+    pub fn give_up_lost_entries(&self, record: Option<ConfChange>) {
+        *self.shared.record_of_loss.lock() = record.map(|change| change.encode().1.into());
     }
 
     /// Returns the term of the last entry of the log.
@@ -269,9 +270,9 @@ impl Handle {
         self.shared.last_term.load(Ordering::Relaxed)
     }
 
-    /// Releases the beginning of the log, so that each new member gets a snapshot instead of the entries applied so far.
-    pub fn join_by_snapshot(&self) {
-        self.shared.joins_by_snapshot.store(true, Ordering::Relaxed);
+    /// Releases the log up to `index`, so that a member which lacks those entries gets a snapshot instead.
+    pub fn release_log(&self, index: u64) {
+        self.shared.released.fetch_max(index, Ordering::Relaxed);
     }
 
     /// Returns how long the oldest committed entry has waited for the state machine, in whole heartbeat intervals.

@@ -21,6 +21,9 @@ pub struct Options {
     pub pre_vote: bool,
     /// Start with the election timer advanced, so that the first election of a cluster takes one tick.
     pub initial_election_tick_advance: bool,
+    /// Whether the state was restored, and has had no leader since. The member then waits for
+    /// [`Handle::give_up_lost_entries`](crate::Handle::give_up_lost_entries).
+    pub is_restored: bool,
     /// Applied entries between two snapshot markers, each of which releases the log before it (etcd's
     /// `--snapshot-count`).
     pub snapshot_count: u64,
@@ -65,6 +68,7 @@ impl Options {
             election_ticks: 10,
             pre_vote: true,
             initial_election_tick_advance: true,
+            is_restored: false,
             snapshot_count: 10_000,
             log_retain_entries: 5_000,
             log_retain_bytes: 64 << 20,

@@ -7,7 +7,7 @@ use membership::{Cluster, Member};
 use model::ClusterId;
 use restore::{Context, Event, Request};
 use startup::Restored;
-use startup::data_dir::{NewMember, Staging, StoreOpener, log_progress};
+use startup::data_dir::{NewMember, NextRevision, Staging, StoreOpener, log_progress};
 use tracing::{info, warn};
 
 /// Returns the members of the cluster whose state [`stage`] would restore; none if the backup does not name them.
@@ -88,7 +88,7 @@ pub fn stage(
         cluster: Cluster::from_members(id, founder.cluster.members().cloned().collect()),
         own: founder.own,
     };
-    let rows = member.rows(&replay.members())?;
+    let rows = member.rows(&replay.members(), NextRevision::Settled)?;
     replay.into_store(&staging.store(), bump, rows)?;
     staging.add_log(&member)?;
     staging.record(origin, digest)?;

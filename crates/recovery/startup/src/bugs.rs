@@ -23,6 +23,8 @@ seeded_bugs::declare! {
         SiblingsContinue,
         /// A member that still has `--force-new-cluster` is never repaired.
         OldForceFlagPreventsRepair,
+        /// The side of a split brain that the operator keeps continues at its own revision.
+        ChoiceKeepsRevision,
         /// A log that was cut back to its first entries counts as a restored one.
         CutLogLooksRestored,
         /// A log that was cut back to the time when its member was the only voter counts as complete.

@@ -272,6 +272,9 @@ pub trait Node: Send + Sync + 'static {
         None
     }
 
+    /// Makes all clients reload, above every revision that another history has used. Completes when that is committed.
+    async fn raise_revision(&self);
+
     /// Starts an election if there is no leader.
     fn campaign(&self);
 }

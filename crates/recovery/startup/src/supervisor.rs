@@ -266,6 +266,7 @@ impl Supervisor {
                 () = stopping.stopped() => {}
                 _ = this.failed() => {}
                 () = this.keep_files() => {}
+                () = this.raise_after_choices(&*stopping) => {}
             }
         });
         self.poll(&**node).await;

@@ -25,8 +25,10 @@ use crate::ownership::Ownership;
 use crate::{ETCD_VERSION, Result};
 use ctl::print::Format;
 use ctl::{Failure, write_out};
+use data_dir::NextRevision;
 use std::path::Path;
 use storage_engines::Engines;
+use support::Unsafe;
 
 pub fn run(mut cli: Cli, engines: Engines) -> Result {
     config_file::complete(&mut cli.command, engines)?;
@@ -37,14 +39,18 @@ pub fn run(mut cli: Cli, engines: Engines) -> Result {
 
 fn dispatch(cli: &Cli, engines: Engines) -> Result {
     let timeout = cli.global.timeout;
+    let next_revision = match cli.global.unsafe_allow.allows(Unsafe::KeepRevision) {
+        true => NextRevision::Settled,
+        false => NextRevision::ByLeader,
+    };
     let format = || Format::parse(&cli.global.write_out);
     match &cli.command {
         Command::Setup(flags) => crate::setup::run(flags),
         Command::Defrag(flags) => defrag::run(flags, timeout, engines),
         Command::Hashkv(flags) => hash_kv::run(flags, timeout, format()?, engines),
-        Command::Snapshot(Snapshot::Restore(flags)) => restore::run(flags, timeout),
+        Command::Snapshot(Snapshot::Restore(flags)) => restore::run(flags, timeout, next_revision),
         Command::Snapshot(Snapshot::Status(flags)) => status::run(flags, timeout, format),
-        Command::Restore(flags) => point_in_time::run(flags, engines),
+        Command::Restore(flags) => point_in_time::run(flags, engines, next_revision),
         Command::Backup(Backup::List(source)) => backup::list(source, format()?),
         Command::Backup(Backup::Verify(flags)) => backup::verify(flags, engines),
         Command::Backup(Backup::RestorePrefix(flags)) => restore_prefix::run(flags, engines),

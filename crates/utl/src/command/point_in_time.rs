@@ -8,7 +8,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use storage_engines::Engines;
 
-pub fn run(flags: &PointInTime, engines: Engines) -> Result {
+pub fn run(flags: &PointInTime, engines: Engines, next: data_dir::NextRevision) -> Result {
     let request = source::request(&flags.source, &flags.point)?;
     match (&flags.output, flags.member.changed_flag()) {
         (None, _) => restore::check(&flags.member)?,
@@ -36,7 +36,7 @@ pub fn run(flags: &PointInTime, engines: Engines) -> Result {
     let Some(output) = &flags.output else {
         let create = |path: &Path| flags.member.storage_backend.create_for_restore(path);
         let replay = source::replay_with(&flags.source, &request, temporary.path(), &create)?;
-        return restore::from_replay(replay, &flags.member);
+        return restore::from_replay(replay, &flags.member, next);
     };
     let replay = source::replay(&flags.source, &request, temporary.path(), engines)?;
 

@@ -7,6 +7,7 @@ use crate::directory::open_database;
 use crate::{Result, log, progress, source};
 use backup::{BboltReader, Progress, Restored};
 use ctl::Failure;
+use data_dir::NextRevision;
 use membership::{Cluster, InitialCluster, check_urls};
 use restore::Replay;
 use std::fs::File;
@@ -15,14 +16,14 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use target::Target;
 
-pub fn run(flags: &Restore, timeout: Duration) -> Result {
+pub fn run(flags: &Restore, timeout: Duration, next: NextRevision) -> Result {
     let [snapshot] = &flags.args[..] else {
         return Err(Failure::arguments(
             "snapshot restore requires exactly one argument",
         ));
     };
     check(&flags.member)?;
-    create_member(snapshot, &flags.member, flags.skip_hash_check, timeout)
+    create_member(snapshot, &flags.member, flags.skip_hash_check, timeout, next)
 }
 
 /// Checks the flags before any work is done.
@@ -36,7 +37,13 @@ pub fn check(flags: &NewMember) -> Result {
 }
 
 /// Creates the data directory of a member from a snapshot.
-fn create_member(snapshot: &Path, flags: &NewMember, skip_hash_check: bool, timeout: Duration) -> Result {
+fn create_member(
+    snapshot: &Path,
+    flags: &NewMember,
+    skip_hash_check: bool,
+    timeout: Duration,
+    next: NextRevision,
+) -> Result {
     let plan = Plan::new(flags)?;
     let fields = [
         ("path", &snapshot.display().to_string()[..]),
@@ -47,7 +54,7 @@ fn create_member(snapshot: &Path, flags: &NewMember, skip_hash_check: bool, time
     let hash = HashCheck::start(snapshot, skip_hash_check, &Failure::error)?;
     let checked = open_checked(snapshot, timeout, BboltReader::check_before_restore).and_then(|database| {
         let (newest, _) = database.position().map_err(Failure::error)?;
-        log_bump(newest.0, flags.bump_revision);
+        log_bump(newest.0, flags.bump_revision, next);
         Ok(database)
     });
     let database = match checked {
@@ -61,7 +68,9 @@ fn create_member(snapshot: &Path, flags: &NewMember, skip_hash_check: bool, time
                 .create_for_restore(path)
                 .map_err(Failure::error)?;
             let database = database.with_progress(progress::bar("restoring"));
-            let restored = plan.member.fill_store(&database, backend, flags.bump_revision);
+            let restored = plan
+                .member
+                .fill_store(&database, backend, flags.bump_revision, next);
             restored.map_err(Failure::error)
         };
         hash.finish(fill())
@@ -71,15 +80,18 @@ fn create_member(snapshot: &Path, flags: &NewMember, skip_hash_check: bool, time
 }
 
 /// Creates the data directory of a member from a state of the continuous backup.
-pub fn from_replay(replay: Replay, flags: &NewMember) -> Result {
+pub fn from_replay(replay: Replay, flags: &NewMember, next: NextRevision) -> Result {
     let plan = Plan::new(flags)?;
     let fields = [
         ("wal-dir", &plan.target.wal_dir.display().to_string()[..]),
         ("data-dir", &plan.target.data_dir.display().to_string()),
     ];
     log("info", "restoring snapshot", &fields);
-    log_bump(replay.revision(), flags.bump_revision);
-    let rows = plan.member.rows(&replay.members()).map_err(Failure::error)?;
+    log_bump(replay.revision(), flags.bump_revision, next);
+    let rows = plan
+        .member
+        .rows(&replay.members(), next)
+        .map_err(Failure::error)?;
     plan.create(|path| {
         replay
             .into_store(path, flags.bump_revision, rows)
@@ -89,7 +101,7 @@ pub fn from_replay(replay: Replay, flags: &NewMember) -> Result {
     Ok(())
 }
 
-fn log_bump(newest: i64, bump: u64) {
+fn log_bump(newest: i64, bump: u64, next: NextRevision) {
     if bump > 0 {
         let bumped = newest.saturating_add_unsigned(bump).to_string();
         log(
@@ -102,10 +114,18 @@ fn log_bump(newest: i64, bump: u64) {
             ],
         );
         log("info", "marking revision compacted", &[("revision", &bumped)]);
-    } else {
-        let message = "clients that have seen a later revision will miss changes; restart them all, or use \
-                       `quorateutl member restore`, which raises the revision";
-        log("warn", message, &[("revision", &newest.to_string())]);
+    }
+    match next {
+        NextRevision::ByLeader => log(
+            "info",
+            "the cluster will raise its revision before it serves clients",
+            &[],
+        ),
+        NextRevision::Settled => log(
+            "warn",
+            "keeping the revision, as --unsafe-allow asks; clients that have seen later writes miss changes",
+            &[],
+        ),
     }
     warn_of_old_passwords();
 }

@@ -12,7 +12,7 @@ use crate::backup_cli::Source;
 use crate::{Result, cli, log, progress, source};
 use backup::{BboltReader, Restored};
 use ctl::{Failure, write_out};
-use data_dir::NewMember;
+use data_dir::{NewMember, NextRevision};
 use membership::{Cluster, InitialCluster};
 use std::fs;
 use std::path::Path;
@@ -294,11 +294,13 @@ impl State {
                 let backend = open_watched(machine, &store).map_err(Failure::error)?;
                 let database = database.with_progress(progress::bar("restoring"));
                 member
-                    .fill_store(&database, backend, bump)
+                    .fill_store(&database, backend, bump, NextRevision::Settled)
                     .map_err(Failure::error)?
             }
             State::Backup(replay) => {
-                let rows = member.rows(&replay.members()).map_err(Failure::error)?;
+                let rows = member
+                    .rows(&replay.members(), NextRevision::Settled)
+                    .map_err(Failure::error)?;
                 replay.into_store(&store, bump, rows).map_err(source::failure)?
             }
         };

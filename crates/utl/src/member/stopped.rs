@@ -9,7 +9,7 @@ use crate::{Result, progress, shadow};
 use apply::{Client, StateMachine};
 use backup::BboltReader;
 use ctl::Failure;
-use membership::{Change, ChangeKind, SiteChange};
+use membership::{Change, ChangeKind, Raise, SiteChange};
 use model::{ClusterId, LogIndex, MemberId, Term};
 use std::path::Path;
 use std::sync::Arc;
@@ -123,6 +123,11 @@ impl Stopped {
         let (id, configuration) = (MemberId(step.member), state.applied().configuration.clone());
         // A change that raises the revision must be alone in its batch. A rejection is a result, as on the member.
         state.commit()?;
+        if let Some(raise) = Raise::decode(&change.context) {
+            state.raise_revision(index, term, raise)?;
+            state.commit()?;
+            return Ok(());
+        }
         let _result = match SiteChange::decode(kind, id, &change.context) {
             Some(change) => state.change_site(index, term, change, configuration)?,
             None => state.change_members(

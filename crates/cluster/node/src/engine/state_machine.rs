@@ -8,7 +8,7 @@ use crate::store::data_dir::DataDir;
 use crate::{AppliedEntry, StopBug};
 use apply::Client;
 use bytes::Bytes;
-use membership::{Change, ChangeKind, SiteChange};
+use membership::{Change, ChangeKind, Raise, SiteChange};
 use model::{Command, LogIndex, MemberId, Rejection, Request, Response, Term};
 use raft_engine::{
     AppliedPosition, CommittedEntry, ConfChangeResult, Configuration, EntryRange, MachineError, StateMachine,
@@ -218,6 +218,10 @@ impl NodeStateMachine {
             self.machine.change_configuration(index, term, configuration)?;
             return Ok(Ok(()));
         };
+        if let Some(raise) = Raise::decode(&change.context) {
+            self.skip_revisions(|machine| machine.raise_revision(index, term, raise))?;
+            return Ok(Ok(()));
+        }
         if let Some(change) = SiteChange::decode(kind_of(step), MemberId(step.member), &change.context) {
             return self.change_site(index, term, change, configuration);
         }
@@ -283,17 +287,12 @@ impl NodeStateMachine {
         change: SiteChange,
         configuration: Bytes,
     ) -> Result<Result<(), Rejection>, apply::Error> {
-        let is_raise = matches!(change, SiteChange::RaiseRevision(..));
-        if is_raise {
-            self.commit_and_publish()?;
-        }
-        let result = self.machine.change_site(index, term, change, configuration)?;
-        if is_raise {
-            self.effects.compact = true;
-            self.commit_and_publish()?;
-            // As after a snapshot, the revisions in between have no events.
-            self.node.hub.on_snapshot_installed();
-        }
+        let apply =
+            |machine: &mut apply::StateMachine| machine.change_site(index, term, change, configuration);
+        let result = match change {
+            SiteChange::RaiseRevision(..) => self.skip_revisions(apply)?,
+            SiteChange::Demote(_) => apply(&mut self.machine)?,
+        };
         let text = match change {
             SiteChange::RaiseRevision(id, revision) => {
                 format!("raise the revision to {} for {id}", revision.0)
@@ -301,6 +300,29 @@ impl NodeStateMachine {
             _ => format!("make {} a replica", change.step().1),
         };
         log_change(&text, &result);
+        Ok(result)
+    }
+
+    /// Applies an entry that raises the revision, in a batch of its own.
+    fn skip_revisions<T>(
+        &mut self,
+        apply: impl FnOnce(&mut apply::StateMachine) -> Result<T, apply::Error>,
+    ) -> Result<T, apply::Error> {
+        self.commit_and_publish()?;
+        let from = self.machine.revision().0;
+        let result = apply(&mut self.machine)?;
+        self.effects.compact = true;
+        self.commit_and_publish()?;
+        // As after a snapshot, the revisions in between have no events.
+        self.node.hub.on_snapshot_installed();
+        // After a crash, etcd and version 0.6 could not apply the entry again.
+        self.node.wakeups.flush.request();
+        let to = self.machine.revision().0;
+        tracing::info!(
+            from,
+            to,
+            "raised the revision, because acknowledged writes may have been lost"
+        );
         Ok(result)
     }
 
@@ -521,10 +543,8 @@ fn log_change(change: &str, result: &Result<(), Rejection>) {
 /// commands. The gap makes it take a new base snapshot.
 pub(crate) fn raises_revision(change: &raft_engine::ConfChange) -> bool {
     let decode = |step| SiteChange::decode(kind_of(step), MemberId(0), &change.context);
-    matches!(
-        change.steps.first().and_then(decode),
-        Some(SiteChange::RaiseRevision(..))
-    )
+    let site_change = change.steps.first().and_then(decode);
+    matches!(site_change, Some(SiteChange::RaiseRevision(..))) || Raise::decode(&change.context).is_some()
 }
 
 fn to_applied_entry(entry: &CommittedEntry) -> Option<AppliedEntry> {

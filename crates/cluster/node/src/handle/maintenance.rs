@@ -182,6 +182,7 @@ impl Handle {
         let mut names = crate::capabilities::of_store_format(self.accepted_store_format());
         let changes_sites = !self.node.options.keep_cluster_version;
         names.extend(changes_sites.then(|| Capability::SiteChanges.name().to_owned()));
+        names.push(Capability::Raise.name().to_owned());
         names.extend(self.is_replica().then(|| REPLICA.to_owned()));
         names
     }

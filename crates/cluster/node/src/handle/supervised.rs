@@ -2,10 +2,12 @@
 
 use super::{Handle, WeakHandle};
 use crate::Error;
+use crate::lifecycle::lost_writes::{Support, report_lack_of_support};
 use crate::state::failing_work::Work;
 use async_trait::async_trait;
 use model::{LogIndex, MemberId};
 use mvcc::Read;
+use raft_engine::ConfChange;
 use startup::{Node, NodeView};
 use std::ops::Bound;
 use std::pin::pin;
@@ -117,6 +119,28 @@ impl Node for WeakHandle {
             .snapshot()
             .get(ColumnFamily::Meta, key.as_bytes());
         Some(row.ok()??.to_vec())
+    }
+
+    async fn raise_revision(&self) {
+        let Some(handle) = self.upgrade() else {
+            return std::future::pending().await;
+        };
+        handle.ready().await;
+        loop {
+            let support = Support::ask(&handle.node).await;
+            if support == Support::Lacking {
+                return report_lack_of_support();
+            }
+            if let Some(record) = support.record(&handle.node, true)
+                && handle
+                    .propose_change(|id| ConfChange { id, ..record })
+                    .await
+                    .is_ok()
+            {
+                return;
+            }
+            tokio::time::sleep(handle.election_timeout()).await;
+        }
     }
 
     fn campaign(&self) {

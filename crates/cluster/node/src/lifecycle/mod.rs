@@ -2,6 +2,7 @@
 
 pub(crate) mod backlog;
 mod force_new_cluster;
+pub(crate) mod lost_writes;
 mod shutdown;
 pub(crate) mod single_threaded;
 mod start;

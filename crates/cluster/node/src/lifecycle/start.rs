@@ -1,6 +1,7 @@
 //! Starts a node: opens the log and the store, then starts the raft engine, the jobs and the tasks.
 
 use super::force_new_cluster;
+use super::lost_writes::{Loss, RecoveryBug, raise_now};
 use crate::engine::observer::RaftObserver;
 use crate::engine::state_machine::{NodeStateMachine, raises_revision};
 use crate::error::{error_chain, fault};
@@ -67,10 +68,21 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
         log.rewind_to(&machine)?;
     }
     let state = machine.applied_state().clone();
+    let loss = Loss::find(&options, (&log.wal, &log.recovered), &state.store.view())?;
+    if matches!(
+        loss,
+        Some(Loss::Log {
+            is_accepted: true,
+            ..
+        })
+    ) {
+        token_file::discard(&options.data_dir).map_err(fault("saved auth tokens"))?;
+    }
     archive_recovered(&options, &log.recovered, &machine);
     let store = ActiveStore::new(backend, held);
-    let node =
+    let mut node =
         Shared::new(options, (log.member, log.cluster), state, store, events).map_err(fault("metrics"))?;
+    node.loss = loss;
     node.load_lease_times(machine.applied().index.0);
     token_file::load(&node, machine.applied().index, &log.recovered.entries);
     let node = Arc::new(node);
@@ -179,6 +191,7 @@ impl RaftLog {
     }
 
     /// Rewrites the log so that this member is the only voter.
+    #[seeded_bugs::seeded_bug(RecoveryBug::ForceKeepsRevision, options.keeps_revision => true)]
     fn force_new_cluster(
         mut self,
         options: &Options,
@@ -191,14 +204,24 @@ impl RaftLog {
             ));
         }
         let promotion = startup::Promotion::load(&options.data_dir).map_err(fault("promotion"))?;
-        let lowest = startup::data_dir::handoff::requested_force(&options.data_dir);
+        let requested = startup::data_dir::handoff::requested_force(&options.data_dir)?;
+        let mut raise = raise_now(&*options.environment);
+        raise.lowest = raise.lowest.max(requested.unwrap_or_default());
+        raise.has_unknown_past = self
+            .recovered
+            .entries
+            .last()
+            .map_or(self.recovered.marker.term, |entry| entry.term)
+            <= 1;
+        // A promotion has an entry of its own, which the replicas that follow it know in any version.
+        let is_raised = requested.is_some() || (promotion.is_none() && !options.keeps_revision);
         force_new_cluster::force_single_voter(
             &mut self.wal,
             &self.recovered,
             self.member,
             machine.cluster(),
             promotion.as_ref(),
-            lowest?,
+            is_raised.then_some(raise),
         )?;
         // Releases the lock on the WAL.
         drop(self);
@@ -367,6 +390,7 @@ fn engine_options(node: &Arc<Shared>, data_dir: &DataDir) -> raft_engine::Option
         election_ticks: (options.election_timeout.as_nanos() / heartbeat).max(2) as usize,
         pre_vote: options.pre_vote,
         initial_election_tick_advance: options.initial_election_tick_advance,
+        is_restored: node.loss == Some(Loss::Restore),
         snapshot_count: options.snapshot_count,
         log_retain_entries: options.snapshot_catchup_entries,
         log_retain_bytes: RETAINED_BYTES_MAX.min(options.environment.memory_bytes() / 16),

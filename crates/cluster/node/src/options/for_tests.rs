@@ -24,6 +24,8 @@ impl Options {
             client_urls: vec!["http://127.0.0.1:2379".into()],
             bootstrap,
             force_new_cluster: false,
+            keeps_revision: false,
+            accepted_log_loss: 0,
             heartbeat: Duration::from_millis(20),
             election_timeout: Duration::from_millis(200),
             initial_election_tick_advance: true,

@@ -32,6 +32,10 @@ pub struct Options {
     pub bootstrap: Bootstrap,
     /// Start as the only member, with the existing data and all other members removed.
     pub force_new_cluster: bool,
+    /// Continue at the revision of the data after a restore or a forced recovery, as etcd does.
+    pub keeps_revision: bool,
+    /// Index up to which the operator accepts that the log has lost synced entries.
+    pub accepted_log_loss: u64,
 
     /// Heartbeat interval, which is also the length of a raft tick.
     pub heartbeat: Duration,

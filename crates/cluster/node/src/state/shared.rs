@@ -67,6 +67,8 @@ pub(crate) struct Shared {
     pub compactor: Compactor,
     /// Estimated seconds until the store reaches its quota; negative if unknown.
     pub seconds_until_full: AtomicI64,
+    /// Why this member may have lacked acknowledged writes at its start.
+    pub loss: Option<crate::lifecycle::lost_writes::Loss>,
     pub notifiers: Notifiers,
     pub wakeups: Wakeups,
 }
@@ -138,6 +140,7 @@ impl Shared {
             quota_usage: QuotaUsage::default(),
             compactor: Compactor::default(),
             seconds_until_full: AtomicI64::new(-1),
+            loss: None,
             notifiers: Notifiers::default(),
             options,
             member,

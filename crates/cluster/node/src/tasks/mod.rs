@@ -9,6 +9,7 @@ mod store_format;
 mod traces;
 mod versions;
 
+use crate::lifecycle::lost_writes;
 use crate::state::inner::NodeInner;
 use std::sync::Arc;
 
@@ -24,7 +25,10 @@ pub(crate) fn spawn_all(node: &Arc<NodeInner>) {
     tokio::spawn(member_lists::run(node.clone()));
     tokio::spawn(traces::run(node.clone()));
     tokio::spawn(crate::handle::sites::lag::run(node.clone()));
-    tokio::spawn(crate::handle::sites::switch::hide_site_changes(node.clone()));
+    tokio::spawn(lost_writes::hide_entries(node.clone()));
+    if let Some(loss) = node.loss {
+        tokio::spawn(lost_writes::run(node.clone(), loss));
+    }
     tokio::spawn(crate::logins::overtaken_writes::run(node.clone()));
     tokio::spawn(crate::logins::token_exchange::run(node.clone()));
 }

@@ -330,24 +330,6 @@ impl RaftNode {
         self.raw.raft.election_elapsed = elapsed;
     }
 
-    /// Becomes a follower without a leader, in the next term.
-    pub fn enter_next_term(&mut self) {
-        self.raw.raft.become_follower(self.term() + 1, INVALID_ID);
-    }
-
-    /// Takes a member from an earlier term to this one, by rejecting a pre-vote.
-    pub fn send_term(&mut self, to: u64) {
-        let rejection = Message {
-            msg_type: MessageType::MsgRequestPreVoteResponse,
-            from: self.id(),
-            to,
-            term: self.term(),
-            reject: true,
-            ..Message::default()
-        };
-        self.outbox().push(rejection);
-    }
-
     /// Shows the voters the end of this log in requests for pre-votes, without becoming a candidate.
     pub fn send_last_entry(&mut self) {
         let (from, term, (log_term, index)) = (self.id(), self.term() + 1, self.last_entry());
@@ -484,6 +466,43 @@ impl RaftNode {
             entries: entries.into(),
             ..Message::default()
         })
+    }
+
+    /// Returns the term and the index of the entry before the empty one of a leader that was just elected.
+    pub(super) fn entry_before_term(&self) -> Option<(u64, u64)> {
+        let log = &self.raw.raft.raft_log;
+        let first = log
+            .unstable
+            .entries
+            .iter()
+            .find(|entry| entry.term == self.term())?;
+        Some((log.term(first.index - 1).ok()?, first.index - 1))
+    }
+
+    /// Turns the empty entry of a leader that was just elected into a configuration change. No Ready may have been taken since
+    /// the election.
+    pub(super) fn replace_empty_entry(&mut self, change: bytes::Bytes) {
+        let Some((_, before)) = self.entry_before_term() else {
+            return;
+        };
+        let position = (self.term(), before + 1);
+        let raft = &mut self.raw.raft;
+        let unstable = &mut raft.r.raft_log.unstable;
+        unstable.entries_size += change.len();
+        let sent = raft
+            .msgs
+            .iter_mut()
+            .flat_map(|message| message.entries.iter_mut());
+        let mut replaced = Vec::new();
+        for entry in unstable.entries.iter_mut().chain(sent) {
+            if (entry.term, entry.index) == position {
+                entry.set_entry_type(eraftpb::EntryType::EntryConfChange);
+                entry.data = change.clone();
+                replaced = vec![entry.clone()];
+            }
+        }
+        raft.maybe_increase_uncommitted_size(&replaced);
+        raft.pending_conf_index = raft.pending_conf_index.max(position.1);
     }
 
     /// Appends an entry as leader, without raft's checks of proposals.

@@ -35,6 +35,7 @@
 //! | read index response | `commit` | the read index, if it is above the commit index in `index` | |
 //! | | `reject_hint`, bit 2 | the read index is a grant | |
 //! | | `context`, `log_term` | up to eight voters, and how many of them must respond to the term query with this term | |
+//! | vote | `context` | the configuration change with which the candidate must begin its term | `election/lost_tail.rs` |
 //! | snapshot | `data` | a token of the sender. The state travels as files | `log/memory.rs` |
 //!
 //! Quorate adds one message type. Type 64 is a bound proposal, which is only valid in its `term`. `log_term` is the

@@ -135,7 +135,12 @@ pub(crate) fn assemble(start: EngineParts) -> Result<Parts, Error> {
     };
     let mut core = RaftCore::new(core_options, recovered_state)
         .map_err(|violation| Error::Contradiction(violation.0))?;
-    core.attach_to_engine(options.heartbeat_interval, machine.can_hold_writes(), lost_end);
+    core.attach_to_engine(
+        options.heartbeat_interval,
+        machine.can_hold_writes(),
+        lost_end,
+        options.is_restored,
+    );
     core.limit_window(machine.window_bytes());
     core.allow_early_commits(machine.early_commits());
 

@@ -124,9 +124,8 @@ impl RaftLoop {
         let saves_round_trips = self.shared.saves_round_trips.load(Ordering::Relaxed);
         self.core
             .begin_turn(time.saturating_duration_since(self.started), saves_round_trips);
-        if self.shared.joins_by_snapshot.load(Ordering::Relaxed) {
-            self.core.release_first_entry();
-        }
+        self.core
+            .release_entries(self.shared.released.load(Ordering::Relaxed));
         self.process_batch(batch)?;
         self.shared
             .last_term
@@ -199,7 +198,7 @@ impl RaftLoop {
         self.core
             .observe(priority, shared.log_time.read(time), shared.apply_time.read(time));
         self.core
-            .accept_log_loss(shared.accepted_loss.load(Ordering::Relaxed));
+            .give_up_lost_entries(shared.record_of_loss.lock().clone());
         self.core
             .allow_handovers(shared.may_hand_over.load(Ordering::Relaxed));
         self.core

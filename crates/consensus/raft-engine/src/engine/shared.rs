@@ -44,11 +44,12 @@ pub(crate) struct Shared {
     pub defers_elections: AtomicBool,
     pub kept_segments: AtomicU16,
     pub saves_round_trips: AtomicBool,
-    pub joins_by_snapshot: AtomicBool,
+    /// Index up to which followers get no entries.
+    pub released: AtomicU64,
     /// The callers that want messages from peers to be dropped.
     pub holds: AtomicU64,
-    /// Index up to which the operator accepts that the log has lost entries.
-    pub accepted_loss: AtomicU64,
+    /// The encoded configuration change with which lost entries are given up.
+    pub record_of_loss: Mutex<Option<bytes::Bytes>>,
     pub last_term: AtomicU64,
     pub status: Mutex<Status>,
     /// The raft loop. The thread that holds the lock runs it. `None` before the start, after the end, and without
@@ -86,9 +87,9 @@ impl Shared {
             defers_elections: AtomicBool::new(false),
             kept_segments: AtomicU16::new(0),
             saves_round_trips: AtomicBool::new(true),
-            joins_by_snapshot: AtomicBool::new(false),
+            released: AtomicU64::new(0),
             holds: AtomicU64::new(0),
-            accepted_loss: AtomicU64::new(0),
+            record_of_loss: Mutex::new(None),
             last_term: AtomicU64::new(0),
             status: Mutex::new(status),
             raft_loop: Mutex::new(None),

@@ -6,6 +6,7 @@
 use crate::bugs::DataDirBug;
 use crate::data_dir::etcd_members::{Membership, Sources};
 use crate::data_dir::log::{Log, last_index, term_at};
+use crate::data_dir::new_member::RESTORED_FROM;
 use crate::data_dir::voters::{configuration_of, list};
 use crate::data_dir::{KnownMembers, log_progress};
 use crate::files::error::{At, fail};
@@ -78,9 +79,14 @@ impl Database {
         }
     }
 
-    /// Fills an empty store. The store is durable when this returns.
-    fn fill(&self, backend: Arc<dyn Backend>, term: u64, membership: &Membership) -> Result<Restored> {
-        let mut rows = Batch::new();
+    /// Fills an empty store, which also gets `rows`. The store is durable when this returns.
+    fn fill(
+        &self,
+        backend: Arc<dyn Backend>,
+        term: u64,
+        membership: &Membership,
+        mut rows: Batch,
+    ) -> Result<Restored> {
         let members: Vec<_> = membership.members.values().cloned().collect();
         let applied = ConsistentIndex {
             index: LogIndex(self.index),
@@ -104,6 +110,8 @@ impl Database {
 pub(crate) struct Import {
     database: Database,
     term: u64,
+    /// Whether etcd's tools have restored it, and no leader has continued it.
+    is_restored: bool,
     pub members: KnownMembers,
 }
 
@@ -142,6 +150,8 @@ impl Import {
         warn_of_differences(&membership, &cluster);
         Ok(Import {
             members: KnownMembers::new(membership, log)?,
+            // Only a restore writes a marker before the first election, which begins term 2.
+            is_restored: term == 1 && marker.index > 0,
             database,
             term,
         })
@@ -157,7 +167,12 @@ impl Import {
             "found etcd's database; importing it"
         );
         database.check_pages()?;
-        database.fill(open()?, self.term, self.members.membership())
+        let mut rows = Batch::new();
+        if self.is_restored {
+            // The restore has removed the former members.
+            rows.put(ColumnFamily::Meta, RESTORED_FROM, "");
+        }
+        database.fill(open()?, self.term, self.members.membership(), rows)
     }
 }
 
@@ -244,7 +259,7 @@ pub fn import_received_snapshot(
         own: None,
     })?;
     warn_of_differences(&membership, &cluster);
-    let restored = database.fill(open().at(path)?, term, &membership)?;
+    let restored = database.fill(open().at(path)?, term, &membership, Batch::new())?;
     info!(
         revision = restored.revision.0,
         keys = restored.keys,

@@ -18,6 +18,7 @@
 //!
 //! [`NewMember`] creates a store and a log from a snapshot. With [`Staging`], a member does that for itself at its start.
 
+mod accepted_loss;
 mod downgrade;
 mod etcd_members;
 #[doc(hidden)]
@@ -40,9 +41,10 @@ pub use crate::bugs::DataDirBug;
 pub use crate::files::disk::{Disk, Step};
 pub use crate::files::error::{Error, Result};
 pub use crate::files::layout::current_store;
+pub use accepted_loss::{AcceptedLoss, ConsentBug};
 pub use downgrade::check_log_for_downgrade;
 pub use import::import_received_snapshot;
-pub use new_member::NewMember;
+pub use new_member::{NewMember, NextRevision, awaits_raise};
 pub use open::{DataDir, Options};
 pub use placeholder::{Identity, create_for_restore};
 pub use progress::log_progress;

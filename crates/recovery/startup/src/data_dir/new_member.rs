@@ -6,7 +6,8 @@ use crate::files::{Error, Result};
 use apply::ConsistentIndex;
 use backup::{BboltReader, Restored};
 use membership::{Change, Cluster, RowFamily};
-use model::{LogIndex, MemberId, Term};
+use model::{LogIndex, MemberId, Revision, Term};
+use mvcc::Read;
 use raft_engine::consensus::{HardState, bootstrap_entries};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -16,6 +17,25 @@ use wal::{Metadata, Record, SnapshotMarker, Wal};
 
 /// Key of the row with the IDs of the members in the restored snapshot. By them, that cluster recognizes its data.
 pub(crate) const RESTORED_FROM: &str = "restored_from";
+
+/// Key of the row that exists if the restore has settled the revision.
+const SETTLED: &str = "revision_is_settled";
+
+/// Who chooses the revision at which a restored cluster continues.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum NextRevision {
+    /// Its first leader, as after a restore by etcd's tools.
+    ByLeader,
+    /// The restore: it has raised the revision beyond all that it could find, or the operator wants to keep it.
+    Settled,
+}
+
+/// Returns whether the first leader of a store that has never had one must raise its revision.
+pub fn awaits_raise(store: &mvcc::View) -> storage::Result<bool> {
+    let has_row = |key: &str| store.snapshot().get(ColumnFamily::Meta, key.as_bytes());
+    let is_restored = store.revision() > Revision::EMPTY_STORE || has_row(RESTORED_FROM)?.is_some();
+    Ok(is_restored && has_row(SETTLED)?.is_none())
+}
 
 fn members_in(snapshot: &BboltReader) -> backup::Result<Vec<MemberId>> {
     let (mut ids, mut members) = (Vec::new(), snapshot.rows("members")?);
@@ -49,15 +69,16 @@ impl NewMember {
         snapshot: &BboltReader,
         backend: Arc<dyn Backend>,
         bump: u64,
+        next: NextRevision,
     ) -> Result<Restored> {
         // The restore does not need the old members, so it also works if they are unreadable.
-        let rows = self.rows(&members_in(snapshot).unwrap_or_default())?;
+        let rows = self.rows(&members_in(snapshot).unwrap_or_default(), next)?;
         let restored = snapshot.restore(backend, bump, rows);
         restored.map_err(|error| Error::Failed(error.to_string()))
     }
 
     /// Returns the rows that make restored data the store of this member. `source` has the members of the backup.
-    pub fn rows(&self, source: &[MemberId]) -> Result<Batch> {
+    pub fn rows(&self, source: &[MemberId], next: NextRevision) -> Result<Batch> {
         let mut rows = Batch::new();
         let mut cluster = Cluster::new(self.cluster.id());
         for member in self.cluster.members() {
@@ -72,6 +93,9 @@ impl NewMember {
         }
         let source = Vec::from_iter(source.iter().map(|id| format!("{:x},", id.0)));
         rows.put(ColumnFamily::Meta, RESTORED_FROM, source.concat());
+        if next == NextRevision::Settled {
+            rows.put(ColumnFamily::Meta, SETTLED, "");
+        }
         self.applied().store(&mut rows, true);
         Ok(rows)
     }

@@ -109,7 +109,12 @@ impl Staging {
         bump: u64,
     ) -> Result<()> {
         let store = self.store();
-        member.fill_store(snapshot, open_store(&store).at(&store)?, bump)?;
+        member.fill_store(
+            snapshot,
+            open_store(&store).at(&store)?,
+            bump,
+            super::NextRevision::Settled,
+        )?;
         self.add_log(member)
     }
 

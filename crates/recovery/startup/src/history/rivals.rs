@@ -58,6 +58,9 @@ pub(crate) struct Kept {
     /// The peer URLs of the dropped members. Some of them share no address with this cluster, and must be called.
     pub urls: Vec<String>,
     pub at_ms: u64,
+    /// Whether the member has yet to raise the revision above those that clients have seen on the other side.
+    #[serde(default)]
+    pub awaits_raise: bool,
 }
 
 /// The record of a member that has yielded to another history. Without it, the member would serve again whenever it
@@ -85,7 +88,7 @@ impl Kept {
         Ok(kept.filter(|kept| kept.history == HistoryId::of(record)))
     }
 
-    fn store(&self, disk: &Disk, layout: &Layout) -> files::Result<()> {
+    pub fn store(&self, disk: &Disk, layout: &Layout) -> files::Result<()> {
         let (path, owner) = (layout.kept(), layout.member.metadata().at(&layout.member)?);
         let text = file::encode(self).at(&path)?;
         let unfinished = disk.write_unfinished(&path, |out| {
@@ -118,6 +121,7 @@ impl Rivals {
             choices: Choices::default(),
             urls: Vec::new(),
             at_ms,
+            awaits_raise: false,
         };
         // Founders that have not agreed on an ID yet cannot be told from those of a later restore.
         // A member can have two profiles, of which only the newer has its choice.
@@ -218,6 +222,7 @@ pub fn keep_history(data_dir: &Path, now_ms: u64) -> Result<Option<Rivals>, Erro
     if let Some(kept) = rivals.kept.clone() {
         Kept {
             at_ms: now_ms,
+            awaits_raise: true,
             ..kept
         }
         .store(&disk, &layout)?;

@@ -1,13 +1,13 @@
 //! Reports other histories, and keeps the files that no decision has to wait for.
 
 use super::Supervisor;
-use crate::Node;
 use crate::files::blocking::{blocking, yield_after_blocking};
 use crate::history::{self, Absences, Guard, Kept, Problem, Rivals};
+use crate::{Node, StartBug};
 use parking_lot::Mutex;
 use serde::Serialize;
 use std::path::Path;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tracing::{error, info, warn};
 
 /// Interval at which a member with rivals describes them in its data directory, and looks there for a choice.
@@ -16,6 +16,8 @@ const RIVALS_INTERVAL_MS: u64 = 2000;
 /// The last reported state.
 pub(super) struct Reports {
     problem: Mutex<Problem>,
+    /// A choice of the operator waits for a raise of the revision.
+    kept: Notify,
     absences: (watch::Sender<Absences>, watch::Receiver<Absences>),
     rivals: (watch::Sender<Option<Rivals>>, watch::Receiver<Option<Rivals>>),
 }
@@ -24,6 +26,7 @@ impl Reports {
     pub fn new(absences: Absences) -> Reports {
         Reports {
             problem: Mutex::default(),
+            kept: Notify::new(),
             absences: watch::channel(absences),
             rivals: watch::channel(None),
         }
@@ -101,6 +104,31 @@ impl Supervisor {
         }
     }
 
+    /// Raises the revision once for each choice of the operator, because clients of the discarded side have seen writes that
+    /// this one lacks. Never completes.
+    #[seeded_bugs::seeded_bug(StartBug::ChoiceKeepsRevision, node.raise_revision().await => ())]
+    pub(super) async fn raise_after_choices(&self, node: &dyn Node) {
+        loop {
+            self.reports.kept.notified().await;
+            let Some(own) = self.exchange(None).await else {
+                continue;
+            };
+            let load = || blocking(|| Kept::load(&self.layout, own.record())).ok().flatten();
+            let Some(mut kept) = load().filter(|kept| kept.awaits_raise) else {
+                continue;
+            };
+            node.raise_revision().await;
+            // The operator may have chosen again meanwhile.
+            if load().as_ref() == Some(&kept) {
+                kept.awaits_raise = false;
+                if let Err(error) = blocking(|| kept.store(&self.disk, &self.layout)) {
+                    warn!(%error, "cannot record that the revision was raised; the next start raises it again");
+                    return std::future::pending().await;
+                }
+            }
+        }
+    }
+
     /// Writes or removes a file. The member can serve without it, but an outdated one would be false evidence.
     fn replace(&self, path: &Path, value: Option<impl Serialize>) {
         let result = blocking(
@@ -120,7 +148,12 @@ impl Supervisor {
             return;
         };
         match blocking(|| Kept::load(&self.layout, own.record())) {
-            Ok(Some(kept)) => drop(self.update(|guard, _| guard.on_kept(kept)).await),
+            Ok(Some(kept)) => {
+                if kept.awaits_raise {
+                    self.reports.kept.notify_one();
+                }
+                self.update(|guard, _| guard.on_kept(kept)).await;
+            }
             Ok(None) => {}
             Err(error) => warn!(%error, "cannot read the choice of `quorateutl split-brain keep`"),
         }

@@ -15,6 +15,7 @@ pub struct Flags {
     pub replaces: bool,
     pub is_replica: bool,
     pub accepted_log_loss: u64,
+    pub keeps_revision: bool,
     /// Whether the program is etcd or a version without foundings, which has no supervisor.
     pub is_earlier: bool,
     pub backup: Option<Backup>,

@@ -260,7 +260,8 @@ impl Host {
             options.name.clone_from(&self.flags.name);
             options.client_urls = vec![self.url.replace("2380", "2379")];
             options.force_new_cluster = started.is_forced;
-
+            options.accepted_log_loss = self.flags.accepted_log_loss;
+            options.keeps_revision = self.flags.keeps_revision || self.flags.is_earlier;
             archive = self
                 .flags
                 .backup
@@ -274,7 +275,6 @@ impl Host {
             .map_err(|error| Error::Failed(error.to_string()))?;
         started.directory.record_log()?;
         process.node.raft().set_leader_priority(self.priority);
-        process.node.raft().accept_log_loss(self.flags.accepted_log_loss);
         if self.flags.is_replica {
             process.node.serve_as_replica();
         }

@@ -60,6 +60,8 @@ pub struct Volume {
     pub is_forked: bool,
     pub flipped: Option<Flip>,
     pub is_cut: bool,
+    /// The revision above which it must first serve after its recovery.
+    pub must_exceed: Option<i64>,
     /// The applied index at which each write was first seen.
     pub shown_at: BTreeMap<u32, u64>,
     /// The writes that a process on it has shown last.
@@ -286,6 +288,7 @@ impl Volume {
             &backup::BboltReader::open(snapshot)?,
             self.opener()(&unfinished)?,
             bump,
+            data_dir::NextRevision::ByLeader,
         )?;
         fs::rename(unfinished, store)?;
         let options = wal::Options {

@@ -5,7 +5,6 @@
 use super::{SiteBug, SiteError};
 use crate::capabilities::{Capability, first_without};
 use crate::engine::state_machine::encode_step;
-use crate::state::inner::NodeInner;
 use crate::{Caller, Error, Handle};
 use membership::{Cluster, SiteChange};
 use model::pb::quorate::sites::v1::switch_step::Action;
@@ -13,7 +12,6 @@ use model::pb::quorate::sites::v1::{SwitchRequest, SwitchResponse, SwitchStep};
 use model::{MemberId, Rejection};
 use raft_engine::Replication;
 use seeded_bugs::seeded_bug;
-use std::sync::Arc;
 use tokio::time::sleep;
 
 /// Returns the steps that remain. A voter is demoted only after all new ones vote, and one of them leads.
@@ -141,14 +139,5 @@ impl Handle {
                     .await
             }
         }
-    }
-}
-
-/// Lets new members begin with a snapshot once the log has had a site change, which would stop etcd and earlier versions.
-pub(crate) async fn hide_site_changes(node: Arc<NodeInner>) {
-    tokio::select! {
-        biased;
-        () = node.stopping() => {}
-        () = node.until_change(|| node.state.cluster().has_site_changes()) => node.engine.join_by_snapshot(),
     }
 }

@@ -1,15 +1,15 @@
 //! `--force-new-cluster`: a member continues alone with its data after the others were lost permanently.
 //!
-//! The log gets committed entries that make this member a voter and remove all others. The next start applies them like
-//! any other entries. Entries beyond the stored commit index are committed too: that index lags behind, so they may
+//! The log gets committed entries that make this member a voter, raise the revision and remove all others. The next start
+//! applies them like any other entries. Entries beyond the stored commit index are committed too: that index lags behind, so they may
 //! be the last copy of acknowledged writes.
 //!
-//! The promotion of a standby does the same, but raises the revision, and keeps the other replicas of its site. They get
+//! The promotion of a standby does the same, but keeps the other replicas of its site. They get
 //! these entries like any others, so they need no snapshot.
 
 use crate::SiteBug;
-use membership::{Change, Cluster, Member, SiteChange};
-use model::{MemberId, Revision};
+use membership::{Change, Cluster, Member, Raise, SiteChange};
+use model::MemberId;
 use prost::Message;
 use raft_engine::ChangeKind;
 use raft_engine::consensus::HardState;
@@ -51,7 +51,7 @@ struct ConfChange {
 }
 
 /// Appends the changes that make `own` the only voter. The others are those in `cluster`, which comes from the store,
-/// and those that the log adds. The revision rises to at least `lowest`, if that is given.
+/// and those that the log adds.
 #[seeded_bug(ForceBug::DropsEntries, !removes(entry, own) => false)]
 pub(crate) fn force_single_voter(
     wal: &mut Wal,
@@ -59,7 +59,7 @@ pub(crate) fn force_single_voter(
     own: MemberId,
     cluster: &Cluster,
     promotion: Option<&Promotion>,
-    lowest: Option<Revision>,
+    raise: Option<Raise>,
 ) -> Result<(), Fault> {
     let unreadable = || Fault::other("the WAL contains no readable hard state");
     let state = HardState::decode(recovered.hard_state.clone()).ok_or_else(unreadable)?;
@@ -73,16 +73,19 @@ pub(crate) fn force_single_voter(
     let (mut index, term) = kept.last().map_or((committed, state.term), |entry| {
         (entry.index, entry.term.max(state.term))
     });
+    // Entries of a later term end the wait for those that the log has lost, which the operator has just given up.
+    let lost = wal.lost_tail().map(|lost| lost.last);
+    let term = lost.map_or(term, |(lost_term, _)| term.max(lost_term + 1));
     let replicas: Vec<MemberId> = promotion.into_iter().flat_map(Promotion::replicas).collect();
     let others: BTreeSet<u64> = known_members(recovered, index, cluster)
         .filter(|id| *id != own.0 && !replicas.contains(&MemberId(*id)))
         .collect();
     let mut changes = promotions(own, cluster);
     changes.extend(promotion.into_iter().flat_map(|it| site_changes(own, it)));
-    changes.extend(lowest.map(|lowest| ConfChange {
+    changes.extend(raise.map(|raise| ConfChange {
         kind: UPDATE,
         member: own.0,
-        context: SiteChange::RaiseRevision(own, lowest).encode(),
+        context: raise.encode(),
     }));
     changes.extend(others.iter().map(|id| ConfChange {
         kind: REMOVE,

@@ -1,32 +1,41 @@
-//! A member whose disk has lost synced entries at the end of its log.
+//! A member that lacks entries which may have been committed: its disk has lost the synced end of its log, or its data was
+//! restored.
 //!
 //! A leader may have counted those entries for a commit. So the member votes as if it still had them, and does not campaign,
 //! until its log is as up to date again. It gets the entries from the leader like any follower that is behind.
 //!
-//! If no voter has them any more, as with file copies of a running cluster, the best remaining log takes their place:
+//! The owner of the engine can give the entries up, by supplying an entry that records the loss:
 //!
-//! 1. Each voter without a leader reports the end of its log in its requests for votes, as etcd does too. A member that may
-//!    not campaign sends requests for pre-votes all the same.
-//! 2. Once all voters have reported, the member enters the next term, and its rejections take the others there.
-//! 3. Only reports from that term or a later one count. An earlier report may be old, or its sender may still receive the lost
-//!    entries from their leader.
+//! 1. The member attaches that entry to each vote for a candidate that lacks the lost ones, itself included.
+//! 2. A candidate that wins with such a vote begins its term with it, in place of the empty entry. No log can therefore have
+//!    an entry of that term without the record, and no write takes the place of a lost one before it.
+//! 3. To lose as little as possible, the member still refuses a candidate while another voter shows a better log. Each voter
+//!    without a leader shows the end of its log in its requests for votes, as etcd does too. A member that may not campaign
+//!    sends requests for pre-votes all the same.
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use raft::eraftpb::{Message, MessageType};
 use seeded_bugs::seeded_bug;
 
 use crate::consensus::raft_node::RaftNode;
-use crate::{EngineBug, LogLossBug};
+use crate::{ConfChange, EngineBug, LogLossBug};
 
 /// Ticks between two messages about missing entries.
 const REMINDER_TICKS: u64 = 100;
+/// Election timeouts after which a voter that has not shown its log counts as gone. It does so at least every two.
+const SILENT_TIMEOUTS: u64 = 4;
+/// The end that a restored log lacks. It has only the initial members in term 1, because the first election begins term 2.
+const AFTER_RESTORE: (u64, u64) = (2, 0);
 
 #[derive(Default)]
 pub struct LostTail {
     loss: Option<Loss>,
-    /// Index up to which the operator has accepted a loss.
-    accepted: u64,
+    /// The encoded configuration change that records the loss, once the entries are given up.
+    record: Option<Bytes>,
+    /// Such a change from a vote for this member, with the term of that vote.
+    from_vote: Option<(u64, Bytes)>,
     /// Highest commit index beyond the log that a leader has sent since the last message.
     missing: Option<u64>,
 }
@@ -34,118 +43,81 @@ pub struct LostTail {
 struct Loss {
     /// Term and index of the last entry that the log had.
     last: (u64, u64),
-    /// Highest index that the log is known to have had.
-    index: u64,
-    /// Term of this member at its start. It has acknowledged the lost entries in no later one.
-    term: u64,
-    /// The latest report of each other member.
-    reports: BTreeMap<u64, Report>,
-    /// Whether the member has logged that no voter has the entries.
-    is_final: bool,
+    /// The latest report of each other voter. `None` after a restore, when all logs are equal.
+    reports: Option<BTreeMap<u64, Report>>,
 }
 
 struct Report {
-    /// Term of the sender.
-    term: u64,
-    /// Term and index of its last entry.
+    /// Tick at which it arrived.
+    at: u64,
+    /// Term and index of the sender's last entry.
     last: (u64, u64),
 }
 
 impl Loss {
-    /// Returns the other voters that have not reported in `term` or later.
-    fn silent_voters(&self, raft: &RaftNode, term: u64) -> Vec<u64> {
-        let mut voters = raft.voters_except([raft.id(), 0]);
-        voters.retain(|id| self.reports.get(id).is_none_or(|report| report.term < term));
-        voters
-    }
-
-    /// Returns the end of the best log, if all voters have reported in `term` or later.
-    #[seeded_bug(LogLossBug::AbsentVoterIgnored, silent.is_empty() => raft.is_quorum(|id| !silent.contains(&id)))]
-    #[seeded_bug(LogLossBug::AnyLogWins, ends.max()? => ends.min()?)]
-    fn best_log(&self, raft: &RaftNode, term: u64) -> Option<(u64, u64)> {
-        let silent = self.silent_voters(raft, term);
-        let ends = self.reports.values().map(|report| report.last);
-        let best = ends.max()?;
-        // The entries that wait for the state machine may add voters.
-        (silent.is_empty() && raft.applied() == raft.committed()).then_some(best.max(raft.last_entry()))
-    }
-
-    /// Returns the end of the best log, if it is certain that no voter has all the lost entries.
-    fn remainder(&self, raft: &RaftNode) -> Option<(u64, u64)> {
-        self.best_log(raft, self.term + 1)
-            .filter(|best| *best < self.last)
+    /// Returns the end of the best log among the voters that are up, as soon as that is known.
+    #[seeded_bug(LogLossBug::AnyLogWins, return Some((0, 0)))]
+    fn best_log(&self, raft: &RaftNode) -> Option<(u64, u64)> {
+        let Some(reports) = &self.reports else {
+            return Some((0, 0));
+        };
+        let patience = SILENT_TIMEOUTS * raft.election_ticks();
+        let mut best = (0, 0);
+        for voter in raft.voters_except([raft.id(), 0]) {
+            match reports.get(&voter) {
+                Some(report) if raft.now() < report.at + patience => best = best.max(report.last),
+                None if raft.now() < patience => return None,
+                _ => {}
+            }
+        }
+        Some(best)
     }
 }
 
 impl LostTail {
-    /// Sets the term and the index up to which the log has lost synced entries.
-    #[seeded_bug(EngineBug::VoteWithLostTail, return)]
-    pub fn set(&mut self, raft: &RaftNode, last: Option<(u64, u64)>) {
-        self.loss = last.map(|last| Loss {
+    /// Sets the term and the index up to which the log has lost synced entries, and whether the store was restored.
+    #[seeded_bug(EngineBug::VoteWithLostTail, last.filter(..) => None)]
+    pub fn set(&mut self, raft: &RaftNode, last: Option<(u64, u64)>, is_restored: bool) {
+        let cut = last.filter(|last| *last > raft.last_entry()).map(|last| Loss {
             last,
-            index: last.1.max(raft.last_index()),
-            term: raft.term(),
-            reports: BTreeMap::new(),
-            is_final: false,
+            reports: Some(BTreeMap::new()),
         });
+        let restore = is_restored.then_some(Loss {
+            last: AFTER_RESTORE,
+            reports: None,
+        });
+        self.loss = cut.or(restore);
     }
 
-    /// Gives the lost entries up if none is after `index`. So a setting that is left behind covers no later loss.
-    #[seeded_bug(LogLossBug::LaterLossAccepted, loss.index <= index => loss.index > 0)]
-    pub fn accept(&mut self, index: u64) {
-        if std::mem::replace(&mut self.accepted, index) == index {
-            return;
-        }
-        match self.loss.take_if(|loss| loss.index <= index) {
-            Some(_) => tracing::warn!(
-                index,
-                "--unsafe-accept-log-loss: voting without the lost entries; acknowledged writes may be lost"
-            ),
-            None => tracing::warn!(
-                index,
-                "ignoring --unsafe-accept-log-loss, because the log has no loss that ends by this index; remove the flag"
-            ),
-        }
+    /// Gives the lost entries up with this record of the loss, or takes that back with `None`.
+    pub fn give_up(&mut self, record: Option<Bytes>) {
+        self.record = record;
     }
 
-    /// Returns the end that the log must reach before this member may campaign. The only voter has no other copy to wait for.
+    /// Returns the end that the log must reach before this member may campaign.
     pub fn end(&self, raft: &RaftNode) -> Option<(u64, u64)> {
         let loss = self.loss.as_ref()?;
-        let end = loss.remainder(raft).unwrap_or(loss.last);
-        let is_only_voter = raft.is_promotable() && raft.has_single_voter();
-        (end > raft.last_entry() && !is_only_voter).then_some(end)
+        let best = self.record.as_ref().and_then(|_| loss.best_log(raft));
+        let end = best.map_or(loss.last, |best| best.min(loss.last));
+        (end > raft.last_entry()).then_some(end)
     }
 
-    /// Notes the end of the sender's log, if the message requests a vote.
-    pub fn read_report(&mut self, raft: &mut RaftNode, request: &Message) {
-        let Some(loss) = &mut self.loss else { return };
-        let term = match request.get_msg_type() {
-            MessageType::MsgRequestVote => request.term,
-            MessageType::MsgRequestPreVote => request.term.saturating_sub(1),
-            _ => return,
-        };
-        if raft.peer(request.from).is_none() {
-            return;
-        }
-        let last = (request.log_term, request.index);
-        loss.reports.insert(request.from, Report { term, last });
-        if raft.leader() != 0 || last >= loss.last {
-            return;
-        }
-        if raft.term() == loss.term && loss.best_log(raft, 0).is_some_and(|best| best < loss.last) {
-            raft.enter_next_term();
-        }
-        if term < raft.term() {
-            raft.send_term(request.from);
-        }
-        if let Some((_, last_index)) = loss.remainder(raft)
-            && !std::mem::replace(&mut loss.is_final, true)
-        {
-            tracing::error!(
-                index = loss.index,
-                last_index,
-                "no voter has the entries which this one has lost; continuing from the best log, without later writes"
-            );
+    /// Notes the end of the sender's log if the message requests a vote, and the record of a loss if it grants one.
+    pub fn read(&mut self, raft: &RaftNode, message: &Message) {
+        match message.get_msg_type() {
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote if raft.is_voter(message.from) => {
+                if let Some(reports) = self.loss.as_mut().and_then(|loss| loss.reports.as_mut()) {
+                    let (at, last) = (raft.now(), (message.log_term, message.index));
+                    reports.insert(message.from, Report { at, last });
+                }
+            }
+            MessageType::MsgRequestVoteResponse if !message.reject && message.term == raft.term() => {
+                let change = ConfChange::decode(wal::Entry::CONF_CHANGE, message.context.clone());
+                if !message.context.is_empty() && change.is_ok() {
+                    self.from_vote = Some((message.term, message.context.clone()));
+                }
+            }
+            _ => {}
         }
     }
 
@@ -157,6 +129,35 @@ impl LostTail {
         ) && self
             .end(raft)
             .is_some_and(|last| (request.log_term, request.index) < last)
+    }
+
+    /// Passes a request for a vote to raft, and adds the record of the loss to the response if the candidate needs it.
+    #[seeded_bug(LogLossBug::VoteWithoutRecord, return raft.step(request))]
+    pub fn step_vote_request(&self, raft: &mut RaftNode, request: Message) {
+        let record = self.record_for((request.log_term, request.index));
+        let earlier = raft.outbox().len();
+        raft.step(request);
+        for response in raft.outbox().iter_mut().skip(earlier) {
+            if let (Some(record), MessageType::MsgRequestVoteResponse) = (record, response.get_msg_type()) {
+                response.context = record.clone();
+            }
+        }
+    }
+
+    /// Begins the term of a new leader with the record of a loss, if it has won only because that was given up.
+    #[seeded_bug(LogLossBug::LossNotRecorded, return)]
+    pub fn elected(&mut self, raft: &mut RaftNode) {
+        let from_vote = self.from_vote.take().filter(|(term, _)| *term == raft.term());
+        let own = raft.entry_before_term().and_then(|last| self.record_for(last));
+        if let Some(record) = own.cloned().or(from_vote.map(|(_, record)| record)) {
+            raft.replace_empty_entry(record);
+        }
+    }
+
+    /// Returns the record of the loss if a log with this end lacks the lost entries.
+    fn record_for(&self, last: (u64, u64)) -> Option<&Bytes> {
+        let is_lacking = self.loss.as_ref().is_some_and(|loss| last < loss.last);
+        self.record.as_ref().filter(|_| is_lacking)
     }
 
     /// Removes the commit index from a heartbeat unless the entry there is the leader's.
@@ -183,29 +184,16 @@ impl LostTail {
             );
         }
         self.loss.take_if(|loss| loss.last <= raft.last_entry());
-        let (Some(loss), Some(_)) = (&self.loss, end) else {
+        if end.is_none() || self.loss.as_ref().is_none_or(|loss| loss.reports.is_none()) {
             return;
-        };
+        }
         // Raft forgets a silent leader only when it campaigns. Until then it ignores all candidates.
         if raft.is_election_due() {
             raft.forget_leader();
             raft.restart_election_timer();
         }
-        if raft.leader() != 0 {
-            return;
-        }
-        if raft.now().is_multiple_of(raft.election_ticks()) {
+        if raft.leader() == 0 && raft.now().is_multiple_of(raft.election_ticks()) {
             raft.send_last_entry();
-        }
-        if is_due {
-            tracing::error!(
-                index = loss.index,
-                last_index,
-                silent_voters = format!("{:x?}", loss.silent_voters(raft, 0)),
-                flag = format!("--unsafe-accept-log-loss={}", loss.index),
-                "waiting for a member that has the entries which this one has lost. Start all voters. If one is gone for \
-                 good, restart this member with the flag, which gives up the acknowledged writes that only that voter has"
-            );
         }
     }
 }

@@ -99,11 +99,12 @@ impl RaftCore {
         tick: Duration,
         can_hold_writes: bool,
         lost_tail: Option<(u64, u64)>,
+        is_restored: bool,
     ) {
         self.retention.keeps_backlog = true;
         self.health.set_tick_length(tick);
         self.positions.may_run_ahead = can_hold_writes;
-        self.lost_tail.set(&self.raft, lost_tail);
+        self.lost_tail.set(&self.raft, lost_tail, is_restored);
     }
 
     pub(crate) fn limit_window(&mut self, bytes: u64) {
@@ -123,9 +124,9 @@ impl RaftCore {
         self.health.may_hand_over = is_allowed;
     }
 
-    /// Sets the index up to which the operator accepts that the log has lost entries.
-    pub(crate) fn accept_log_loss(&mut self, index: u64) {
-        self.lost_tail.accept(index);
+    /// See [`Handle::give_up_lost_entries`](crate::Handle::give_up_lost_entries).
+    pub(crate) fn give_up_lost_entries(&mut self, record: Option<Bytes>) {
+        self.lost_tail.give_up(record);
     }
 
     /// Returns the index up to which the state may become durable.
@@ -180,9 +181,13 @@ impl RaftCore {
         self.raft.last_entry().0
     }
 
-    /// Keeps the first entry from followers after the next one is applied.
-    pub(crate) fn release_first_entry(&mut self) {
-        self.retention.released = 1;
+    /// Keeps the entries up to `index` from followers, as soon as they are applied.
+    pub(crate) fn release_entries(&mut self, index: u64) {
+        if index > self.retention.released {
+            self.retention.released = index;
+            let applied = self.raft.applied();
+            self.retention.compact(&mut self.raft, applied);
+        }
     }
 
     /// Sets the test for entries that followers may commit before the leader.

@@ -10,9 +10,7 @@ impl RaftCore {
     /// `files` is the ID of the directory that has come with a snapshot.
     pub(super) fn receive(&mut self, mut message: Message, files: Option<u64>) {
         let may_campaign = || self.may_campaign();
-        if let Err(reason) =
-            validate::check(&message, &self.raft, &self.writes, &self.lost_tail, may_campaign)
-        {
+        if let Err(reason) = validate::check(&message, &self.raft, &self.writes, may_campaign) {
             tracing::debug!(from = message.from, kind = ?message.get_msg_type(), reason, "dropping raft message");
             self.effects.rejected_snapshot_files.extend(files);
             return;
@@ -32,7 +30,7 @@ impl RaftCore {
             self.learner_batches
                 .requested(raft, message.from, self.round_trips.now);
         }
-        self.lost_tail.read_report(raft, &message);
+        self.lost_tail.read(raft, &message);
         match message.get_msg_type() {
             // A snapshot message without files cannot be installed.
             MessageType::MsgSnapshot => {}
@@ -83,6 +81,7 @@ impl RaftCore {
             MessageType::MsgTimeoutNow => self.health.step_timeout_now(raft, message),
             _ if self.lost_tail.rejects_candidate(raft, &message) => {}
             MessageType::MsgRequestPreVote if self.suspicion.ignores_candidate(raft, &message) => {}
+            MessageType::MsgRequestVote => self.lost_tail.step_vote_request(raft, message),
             _ => raft.step(message),
         }
     }

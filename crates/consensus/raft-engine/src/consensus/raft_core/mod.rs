@@ -257,6 +257,9 @@ impl RaftCore {
             return;
         };
         if (now.term, now.role) != (before.term, before.role) {
+            if now.role == Role::Leader {
+                self.lost_tail.elected(&mut self.raft);
+            }
             self.proposer.queue.drop_term_bound();
             self.health.role_changed();
             self.grants.role_changed();

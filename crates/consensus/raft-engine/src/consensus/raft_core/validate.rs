@@ -5,7 +5,6 @@
 
 use raft::eraftpb::{Message, MessageType};
 
-use crate::consensus::election::lost_tail::LostTail;
 use crate::consensus::log::writes::Writes;
 use crate::consensus::raft_node::RaftNode;
 use crate::consensus::reads;
@@ -18,7 +17,6 @@ pub fn check(
     m: &Message,
     raft: &RaftNode,
     writes: &Writes,
-    lost_tail: &LostTail,
     may_campaign: impl Fn() -> bool,
 ) -> Result<(), &'static str> {
     use MessageType::*;
@@ -38,8 +36,6 @@ pub fn check(
             }
             Ok(())
         }
-        // A member that waits for lost entries learns the term of the others in this way.
-        MsgRequestPreVoteResponse if m.reject && lost_tail.end(raft).is_some() => Ok(()),
         MsgAppendResponse if raft.is_leader() && m.term == raft.term() && m.index > last => {
             Err("acknowledges entries that do not exist")
         }
