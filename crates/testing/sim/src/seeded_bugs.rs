@@ -85,7 +85,7 @@ fn likely_plot(name: &str) -> Option<Plot> {
         "SilentWatch" => Plot::Scenario(Scenario::MuteReplica),
         "DemotedMemberRefuses" | "SwitchIgnoresLag" => Plot::Scenario(Scenario::Switch),
         "IntegrityBug" => Plot::Damage(Damage::Random),
-        "LogLossBug" | "ShortLogBug" => Plot::Damage(Damage::Copies),
+        "LogLossBug" | "ShortLogBug" | "ConsentBug" | "LossAcceptedUnasked" => Plot::Damage(Damage::Copies),
         "VoteWithLostTail" => Plot::Damage(Damage::CutLog),
         "RepairsTogether" => Plot::Damage(Damage::TwoDamaged),
         "HangingMemberCounts" => Plot::Damage(Damage::HangingDisk),
@@ -97,6 +97,9 @@ fn likely_plot(name: &str) -> Option<Plot> {
         "CutLogLooksRestored" | "CutLogLooksAlone" | "NoNewEntry" | "CauseBug" => action("damage a log"),
         "OldForceFlagPreventsRepair" => action("damage a forced member"),
         "RestoreTrustsFlags" | "StagingBug" => action("lose all disks"),
+        "ChoiceKeepsRevision" => action("keep the old side"),
+        "RestoreKeepsRevision" => action("restore"),
+        "ForceKeepsRevision" => action("force"),
         "RestoreIgnoresOriginal" => action("try a restore"),
         "OneWitnessSuffices" => action("lose a member that only some have met"),
         "LineageNotCompared" | "LineageBug" => action("roll back the majority"),
@@ -140,6 +143,7 @@ impl Bug {
         add!(startup::AuthorityBug startup::CauseBug startup::LinkBug startup::PromotionBug startup::StartBug);
         add!(startup::data_dir::DataDirBug startup::data_dir::StagingBug startup::engines::EngineBug);
         add!(startup::founding::FoundingBug startup::repair::RepairBug startup::repair::ShortLogBug);
+        add!(node::RecoveryBug startup::data_dir::ConsentBug);
         paths.retain(|path| !HIDDEN.iter().any(|name| path.ends_with(name)));
         let shared = SeededBug::ALL.iter().copied().map(Bug::Shared);
         shared.chain(paths.into_iter().map(Bug::Local)).collect()

@@ -124,7 +124,7 @@ impl Simulation {
         };
         sim.net.noisy = true;
         sim.outbox
-            .has_replicas
+            .asks_capabilities
             .store(sim.config.replicas > 0, std::sync::atomic::Ordering::Relaxed);
         for _ in 0..sim.config.members {
             let host = sim.add_host()?;

@@ -42,9 +42,3 @@ MACHINE=node2 restore_others previous.db
 run 'systemctl start' node1 node2 node3
 await has_value greeting newest
 check_clients
-
-# Raise the revision
-run 'systemctl stop' node1 node2 node3
-run 'quorateutl member export' node1 node2 node3
-restore_newest ''
-await has_value greeting newest

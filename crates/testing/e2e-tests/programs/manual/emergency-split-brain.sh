@@ -21,10 +21,8 @@ cp node1/settings "$(settings node1)"
 replace node1
 poll 'quoratectl endpoint health'
 ETCDCTL_ENDPOINTS=$(urls node1) await has_value greeting right
-end TERM node1
 # The split brain itself has handed out low tokens. From here on, each must exceed all of them.
 sort -n -u -o tokens tokens
-restore_newest ''
 check_clients
 
 # Sides without contact. node3 is forced at a new address.

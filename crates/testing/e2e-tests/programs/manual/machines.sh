@@ -134,7 +134,7 @@ restore_others() {
     done
 }
 
-# restore_newest PREVIOUS [FLAG …]: the procedure "Go back", or "Raise the revision" if PREVIOUS is empty.
+# restore_newest PREVIOUS [FLAG …]: the procedure "Go back", or a restore of the current data if PREVIOUS is empty.
 restore_newest() {
     local MACHINE
     end TERM node1 node2 node3

@@ -54,6 +54,7 @@ mod languages;
 mod locks;
 mod logins;
 mod lone_requests;
+mod lost_writes;
 mod machines;
 mod manual;
 mod minimal_server;

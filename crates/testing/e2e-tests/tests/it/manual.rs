@@ -476,7 +476,6 @@ fn a_member_is_forced_and_replaced_and_the_force_is_undone() {
         "emergency#Continue from one member",
         "membership#Replace one member",
         "rare-recoveries#Go back to the previous data",
-        "rare-recoveries#Raise the revision",
     ];
     rehearse("emergency-force", &text(&sections));
 }

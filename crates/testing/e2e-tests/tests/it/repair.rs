@@ -254,7 +254,7 @@ async fn copies_with_older_logs_continue_from_their_stores() {
             std::fs::write(file, bytes).expect("a write");
         }
         cluster.members.truncate(returning);
-        for member in cluster.members.iter_mut().filter(|_| returning < size) {
+        for member in &mut cluster.members {
             member.replace_flag(
                 "unsafe-accept-log-loss",
                 &["--unsafe-accept-log-loss=1000".to_owned()],
@@ -262,7 +262,8 @@ async fn copies_with_older_logs_continue_from_their_stores() {
         }
         cluster.start_all();
         cluster.wait_ready().await;
-        assert_eq!(cluster.assert_same_hash().await, revision);
+        assert!(cluster.assert_same_hash().await > revision);
+        assert_eq!(cluster.client().await.get("late", None).await.unwrap().count(), 1);
         assert!(
             cluster
                 .members

@@ -111,7 +111,10 @@ pub const ACTIONS: [(&str, Action); 49] = [
 ];
 
 /// Actions that need an undisturbed cluster. No seed draws them: a run asks for one by name, and takes it once.
-const DIRECTED_ACTIONS: [(&str, Action); 5] = [
+const DIRECTED_ACTIONS: [(&str, Action); 6] = [
+    ("keep the old side", |run, host| {
+        run.keep_the_old_side(host % VOTERS)
+    }),
     ("lose a watched write", |run, host| {
         run.lose_watched_write(host % VOTERS)
     }),
@@ -547,6 +550,7 @@ impl Operator<'_> {
             token: token.to_owned(),
             ..Flags::default()
         };
+        self.expect_raise(host, founders.len() > 1);
         self.sim.hosts[host].volume.initial_cluster = Some(flags.initial_cluster.clone());
         self.sim.hosts[host]
             .volume

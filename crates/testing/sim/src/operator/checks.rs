@@ -164,6 +164,7 @@ impl Operator<'_> {
 
     pub(super) fn check(&mut self) -> Result<(), Violation> {
         self.check_writes()?;
+        self.check_revisions()?;
         self.note_quorums();
         self.check_forks()
     }

@@ -11,6 +11,7 @@ mod force_requests;
 mod foundings;
 mod migration;
 mod procedure;
+mod revisions;
 mod steps;
 mod stops;
 

@@ -110,6 +110,10 @@ impl Operator<'_> {
                 Transition::Started(started) => {
                     self.check_take_over(host)?;
                     self.on_started(host, started);
+                    // A promotion has its own checks.
+                    if started.is_forced && self.sim.hosts[host].flags.force {
+                        self.expect_raise(host, false);
+                    }
                 }
                 Transition::Failed(error) => self.on_failure(host, error)?,
                 Transition::Crashed => {}

@@ -138,7 +138,14 @@ impl Checker {
         }
         self.applied = entry.index;
         self.log.insert(entry.index, mine);
-        if !entry.is_normal() || entry.data.is_empty() {
+        if !entry.is_normal() {
+            let change = raft_engine::ConfChange::decode(entry.kind, entry.data.clone())?;
+            if let Some(raise) = membership::Raise::decode(&change.context) {
+                self.kv_model.revision = raise.applied_to(model::Revision(self.kv_model.revision)).0;
+            }
+            return Ok(());
+        }
+        if entry.data.is_empty() {
             return Ok(());
         }
         let command = Command::decode(entry.data.clone()).map_err(|error| error.to_string())?;
@@ -414,7 +421,10 @@ impl Checker {
         };
         if let Call::Range(request) = &pending.call {
             match rejection {
-                Rejection::Compacted if request.revision >= self.kv_model.compacted => {
+                Rejection::Compacted
+                    if request.revision >= self.kv_model.compacted
+                        && !self.kv_model.is_skipped(request.revision) =>
+                {
                     return Err(format!(
                         "rejected as compacted, but the compacted revision is {}",
                         self.kv_model.compacted

@@ -132,6 +132,16 @@ impl KvModel {
         self.keys.entry(key.clone()).or_default().push(version);
     }
 
+    /// Returns whether a recovery has continued at this revision, or has skipped it. No write has created it then.
+    pub fn is_from_recovery(&self, revision: i64) -> bool {
+        (2..=self.revision).contains(&revision) && !self.events.contains_key(&revision)
+    }
+
+    /// Returns whether a recovery has skipped this revision.
+    pub fn is_skipped(&self, revision: i64) -> bool {
+        self.is_from_recovery(revision) && self.is_from_recovery(revision + 1)
+    }
+
     /// Applies a command of the log. A rejected command has no effect.
     pub fn apply(&mut self, request: &Request) -> Result<Option<Expected>, Rejection> {
         let before = self.revision;

@@ -88,6 +88,9 @@ impl WatchChecker {
             return Err(format!("cancelled: {}", response.cancel_reason));
         }
         self.compacted = Some(compacted);
+        if kv_model.is_from_recovery(compacted) && (1..compacted).contains(&self.request.start_revision) {
+            return Ok(());
+        }
         if compacted > kv_model.compacted || compacted < self.next {
             return Err(format!(
                 "cancelled with compacted revision {compacted}, but the next revision was {} and the store is compacted at {}",

@@ -4,6 +4,7 @@
 //! cluster needs keeps running.
 
 mod copies;
+mod lost_writes;
 mod rules;
 
 pub use rules::Delivery;
@@ -17,6 +18,7 @@ use crate::world::bit_rot::{ARRIVED, IN_TRANSIT, MET, ROTTEN};
 use crate::world::disk::Flip;
 use crate::world::time::{MILLI, Nanos, SECOND};
 use std::fs;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use wal::Dir;
 
@@ -51,8 +53,12 @@ pub fn play(sim: &mut Simulation, damage: Damage) -> Check {
         stopping: None,
     };
     run.run_for(2 * SECOND)?;
+    if damage == Damage::Copies {
+        run.sim.outbox.asks_capabilities.store(true, Ordering::Relaxed);
+    }
     match damage {
         Damage::Random => run.damage_at_random()?,
+        Damage::Copies if run.sim.rng.percent(40) => run.lose_acknowledged_writes()?,
         Damage::Copies => run.return_from_copies()?,
         Damage::OldStore => run.return_with_old_store()?,
         _ => run.overlap(damage)?,

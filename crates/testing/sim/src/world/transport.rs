@@ -153,8 +153,8 @@ pub struct Outbox {
     pub healed: Arc<AtomicBool>,
     /// Other members report another storage engine.
     pub(crate) engines_differ: Arc<AtomicBool>,
-    /// The run has replicas. Otherwise members report no capabilities, like earlier versions.
-    pub(crate) has_replicas: Arc<AtomicBool>,
+    /// The run has replicas or a recovery. Otherwise members report no capabilities, which saves messages.
+    pub(crate) asks_capabilities: Arc<AtomicBool>,
     /// Members take some of the others for etcd.
     pub(crate) has_etcd: Arc<AtomicBool>,
 }
@@ -313,8 +313,8 @@ impl Peers for SimTransport {
     }
 
     fn capabilities(&self, member: MemberId) -> BoxFuture<Option<Vec<String>>> {
-        let has_replicas = self.outbox.has_replicas.load(Ordering::Relaxed);
-        let response = has_replicas.then(|| self.request(member, PeerRequest::Capabilities));
+        let asks_capabilities = self.outbox.asks_capabilities.load(Ordering::Relaxed);
+        let response = asks_capabilities.then(|| self.request(member, PeerRequest::Capabilities));
         Box::pin(async move {
             match response?.await {
                 Ok(PeerResponse::Capabilities(names)) => Some(names),

@@ -71,8 +71,8 @@ full_tests! {
 #[cfg(feature = "bugs")]
 #[test]
 fn watchers_that_miss_a_recovery_are_detected() {
-    use mvcc::HistoryGapBug::{ForkIgnored, ReusedRevisionsTrusted};
-    let bugs = [ForkIgnored, ReusedRevisionsTrusted].map(|bug| bug.path());
+    use mvcc::HistoryGapBug::{ForkIgnored, ReusedRevisionsTrusted, SkippedRevisionWatched};
+    let bugs = [ForkIgnored, ReusedRevisionsTrusted, SkippedRevisionWatched].map(|bug| bug.path());
     let missed = seeded_bugs::local::undetected(bugs.into_iter(), || lose_watched_writes().is_err());
     assert!(missed.is_empty(), "seeded bugs were not detected: {missed:?}");
 }

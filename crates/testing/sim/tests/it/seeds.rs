@@ -136,3 +136,18 @@ fn same_seed_gives_same_run() {
         assert_eq!(hash(seed), hash(seed), "seed {seed}");
     }
 }
+
+/// Few ordinary seeds lose acknowledged writes.
+fn lose_the_ends_of_logs() {
+    let plot = Plot::Damage(Damage::Copies);
+    let run =
+        |seed| run_seed(seed, Some(plot.config(seed)), false).unwrap_or_else(|failure| panic!("{failure}"));
+    let accepted: u64 = support::seeds(0..24)
+        .map(|seed| run(seed).totals["accepted losses"])
+        .sum();
+    assert!(accepted > 0);
+}
+
+full_tests! {
+    no_member_serves_or_reuses_a_revision_after_a_loss => lose_the_ends_of_logs(),
+}

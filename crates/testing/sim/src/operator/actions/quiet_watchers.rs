@@ -1,4 +1,4 @@
-//! A watcher that has seen a write, and returns after a recovery has lost it and a compaction has hidden that.
+//! A watcher that has seen a write, and returns after a recovery has lost it, and again after a compaction.
 
 use crate::host::VOTERS;
 use crate::host::writes::writes_of;
@@ -46,6 +46,8 @@ impl Operator<'_> {
         };
         (0..VOTERS).for_each(|voter| self.stop(voter));
         self.heal();
+        let keeps_revision = self.sim.rng.percent(50);
+        self.sim.hosts[host].flags.keeps_revision = keeps_revision;
         match self
             .snapshots
             .last()
@@ -66,6 +68,9 @@ impl Operator<'_> {
         };
         let has_passed = self.run_until(90 * SECOND, |run| revision(run) > seen + 1)?;
         self.sim.hosts[host].flags.force = false;
+        if has_passed && !keeps_revision {
+            self.expect_reload(host, key.clone(), seen)?;
+        }
         let request = pb::CompactionRequest {
             revision: revision(self),
             physical: false,
@@ -76,6 +81,10 @@ impl Operator<'_> {
             return Ok(());
         }
         self.sim.count("watchers of lost writes");
+        self.expect_reload(host, key, seen)
+    }
+
+    fn expect_reload(&mut self, host: usize, key: Vec<u8>, seen: i64) -> Result<(), Violation> {
         match self.call(host, async move |node| resume(node, key, seen).await)? {
             Some(Some(response)) if response.compact_revision > 0 => Ok(()),
             _ => Err(format!(

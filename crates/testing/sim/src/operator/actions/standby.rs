@@ -13,7 +13,7 @@ pub(super) const STANDBY: Range<usize> = VOTERS..HOSTS;
 
 impl Operator<'_> {
     /// Returns whether the first machines are the only members, and nothing keeps them from working.
-    pub(super) fn is_undisturbed(&self) -> bool {
+    pub(in crate::operator) fn is_undisturbed(&self) -> bool {
         let size = self.sim.hosts[0]
             .node()
             .map(|node| node.cluster().members().len());
@@ -39,7 +39,7 @@ impl Operator<'_> {
 
     /// Starts the replicas, unless they run. Returns whether they serve. In an undisturbed cluster, they must.
     pub(super) fn add_replicas(&mut self) -> Result<bool, Violation> {
-        self.sim.outbox.has_replicas.store(true, Ordering::Relaxed);
+        self.sim.outbox.asks_capabilities.store(true, Ordering::Relaxed);
         let must_serve = self.is_undisturbed();
         for host in STANDBY {
             if !self.sim.hosts[host].flags.is_replica {

@@ -1,7 +1,7 @@
 //! A cluster comes back from copies of its files, which were read at different times while it ran.
 //!
-//! One copy has every write that clients have seen. So the checks of every run apply: the cluster must serve again, and
-//! must lose none of those writes.
+//! One copy has every write that clients have seen. So the checks of every run apply: once the operator has accepted the
+//! loss, the cluster must serve again, and must lose none of those writes.
 
 use super::Run;
 use crate::host::volume::end_of;
@@ -73,6 +73,9 @@ impl Run<'_> {
             self.start_copies(&hosts[1..], 1)?;
             self.run_for(8 * self.sim.config.election)?;
             self.start_copies(&[best], 1)?;
+            self.run_for(8 * self.sim.config.election)?;
+            hosts.iter().for_each(|host| self.sim.crash(*host, false));
+            self.start_copies(&hosts, last_index + 1)?;
         }
         self.expect(
             "the election among copies",
@@ -102,6 +105,8 @@ impl Run<'_> {
         self.sim
             .totals
             .count("logs that end before their stores", volume.is_cut.into());
+        // The only voter stops until the operator has accepted its loss.
+        self.sim.hosts[host].volume.is_cut |= self.sim.config.members == 1;
         self.sim.record(&format!("h{host} is a copy that ends at {end}"));
         Ok(())
     }
@@ -112,7 +117,8 @@ impl Run<'_> {
             self.sim.start_in(*host, 0);
         }
         self.expect("the start of the copies", 30 * SECOND, |run| {
-            hosts.iter().all(|host| run.sim.hosts[*host].process.is_some())
+            // The only voter stops until the operator has accepted its loss.
+            run.sim.hosts.len() == 1 || hosts.iter().all(|host| run.sim.hosts[*host].process.is_some())
         })
     }
 }
