@@ -62,6 +62,8 @@ pub enum Refusal {
     AddressTaken,
     /// Another member of its cluster was forced before.
     SecondForce,
+    /// Its `--force-new-cluster` may be left over from an earlier recovery.
+    UnclearForce,
     /// Its backup cannot be restored.
     NoRestore,
     /// The founders have restored different states.

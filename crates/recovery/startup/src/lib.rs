@@ -51,6 +51,8 @@ pub use fault::{Cause, CauseBug, Fault};
 #[doc(hidden)]
 pub use history::has_had_quorum_with;
 pub use history::{Profile, Promotion, Rivals, Side, keep_history};
+#[doc(hidden)]
+pub use plan::ForceFlagBug;
 pub use settings::{Initial, Settings};
 #[doc(hidden)]
 pub use start::force_request::{ForceBug, request_force};

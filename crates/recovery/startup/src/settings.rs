@@ -25,6 +25,8 @@ pub struct Settings {
     pub is_existing: bool,
     /// `--force-new-cluster`.
     pub force_new_cluster: bool,
+    /// The pending request of `quorateutl member force`, for which the start sets `force_new_cluster` too.
+    pub(crate) force_request: Option<ForceRequest>,
     /// `--unsafe-unused-member-id`: the operator states that no process has run with this ID.
     pub unused_member_id: Option<MemberId>,
     /// `--unsafe-allow`.
@@ -43,6 +45,14 @@ pub struct Settings {
     pub campaigns_early: bool,
     /// All peer listeners have ports that the system has just chosen, so no other member can call this one.
     pub has_random_ports: bool,
+}
+
+/// Progress of a request of `quorateutl member force`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ForceRequest {
+    New,
+    /// An interrupted start has begun to carry it out.
+    Begun,
 }
 
 impl Settings {

@@ -7,6 +7,7 @@ use crate::files::disk::read_existing;
 use crate::files::error::At;
 use crate::files::{Disk, Layout, Result};
 use crate::founding::Stage;
+use crate::settings::ForceRequest;
 use lineage::Lineage;
 use membership::Member;
 use serde::de::DeserializeOwned;
@@ -30,7 +31,7 @@ pub(crate) struct History {
     pub members: Vec<Member>,
     /// The members that `--force-new-cluster` has removed here, and whose addresses no member has taken since.
     pub former: Vec<Member>,
-    /// The peer URLs that this member advertised when it was forced.
+    /// The peer URLs that this member advertised at its last start with `--force-new-cluster`.
     pub forced_at: Vec<String>,
     /// Number of members before `--force-new-cluster`.
     pub size_before_force: usize,
@@ -90,11 +91,20 @@ impl History {
         store(disk, &layout.history(), self)
     }
 
-    /// Returns whether `--force-new-cluster` was never removed after it had done its work here. It is then not a decision of
-    /// an operator, and must not prevail over other histories.
+    /// Returns whether an earlier start has already acted on this `--force-new-cluster` or request. It is then not a new
+    /// decision of an operator, and must not prevail over other histories.
     pub fn has_old_force_flag(&self, settings: &Settings) -> bool {
-        (settings.force_new_cluster && self.had_force_flag && self.origin == Origin::Forced)
-            && self.forced_at == settings.peer_urls
+        match settings.force_request {
+            None => settings.force_new_cluster && self.had_force_flag,
+            Some(ForceRequest::New) => false,
+            Some(ForceRequest::Begun) => self.has_unfinished_force(),
+        }
+    }
+
+    /// Returns whether a forced recovery has begun here, and its entries may not be in the log yet. No client has seen its
+    /// result, so it can be repeated.
+    pub fn has_unfinished_force(&self) -> bool {
+        self.origin == Origin::Forced && !self.has_served && self.promoted.is_none()
     }
 }
 

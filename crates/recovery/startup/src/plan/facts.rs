@@ -46,6 +46,10 @@ pub(crate) struct Empty {
 pub(crate) struct Stored {
     pub profile: Profile,
     pub history: History,
+    /// Whether an earlier start has stored a history, which is now damaged or missing.
+    pub has_lost_history: bool,
+    /// The other members that etcd knew, if the directory belongs to etcd.
+    pub etcd_peers: Option<Vec<Member>>,
     /// Whether the log has entries of a leader, in addition to the initial members.
     pub has_entries: bool,
     pub last_index: u64,

@@ -16,6 +16,7 @@
 
 mod empty;
 mod facts;
+mod force;
 mod found;
 mod hints;
 mod join;
@@ -26,6 +27,8 @@ mod stored;
 mod tests;
 
 pub(crate) use facts::{Directory, Empty, Facts, Stored};
+pub(crate) use force::FORCE_AGAIN;
+pub use force::ForceFlagBug;
 pub(crate) use hints::find_hints;
 pub(crate) use step::{Entry, HELD_BACK, Step};
 

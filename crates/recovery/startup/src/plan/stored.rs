@@ -1,10 +1,11 @@
 //! The start of a member that has a log.
 
+use super::force::{self, FORCE_AGAIN, Force};
 use super::{Entry, Facts, Step, Stored};
 use crate::Refusal;
 use crate::files::error::REJOIN;
 use crate::history::promotion::can_follow;
-use crate::history::{Conflict, Profile, judge, keep_command, overlap, refuses_force};
+use crate::history::{Conflict, Profile, judge, keep_command};
 use crate::{Answer, Settings};
 use membership::Member;
 
@@ -17,11 +18,14 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Ste
             .as_ref()
             .is_none_or(|promotion| promotion.replicas.contains(&member.id.0))
     };
+    // The flags of a member that etcd has forced often list no other member.
+    let etcd_peers = stored.etcd_peers.iter().flatten();
     // Without entries, a comparison needs the restored data. The running member makes it before it takes part in Raft.
     let known = own
         .members
         .iter()
         .chain(own.former())
+        .chain(etcd_peers.filter(|_| settings.force_new_cluster))
         .filter(|member| stored.has_entries && is_asked(member));
     let issuers = stored.superseded.iter().flat_map(|superseded| &superseded.urls);
     let urls = known.flat_map(|member| &member.peer_urls).chain(issuers);
@@ -33,9 +37,11 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Ste
         Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
     });
     let responses: Vec<(&String, &Profile)> = responses.collect();
-    let is_flag_old = stored.history.has_old_force_flag(settings);
-    if settings.force_new_cluster && !is_flag_old {
-        return force(settings, own, &responses);
+    let force = force::meaning(settings, stored, &responses);
+    match force {
+        Force::New => return force::begin(settings, own, &responses),
+        Force::Unclear(reason) => return force::refuse_unclear(reason),
+        Force::Absent | Force::Interrupted | Force::Spent => {}
     }
     if let Some(conflict) = judge(own, &responses, &[]).filter(|_| stored.has_entries) {
         let Conflict::Follows(url) = conflict else {
@@ -52,14 +58,14 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Ste
     match superseded.and_then(|superseded| after_yielding(settings, own, &superseded.urls, &responses)) {
         Some(step) => step,
         None if stored.promotion.is_some() => Step::Run(Entry::Promote),
-        None if is_flag_old && !has_quorum(own, &responses) => Step::Run(Entry::Force),
+        None if force == Force::Interrupted => Step::Run(Entry::Force),
         None => Step::Run(Entry::Restart),
     }
 }
 
 impl Stored {
-    /// Returns whether a member with an old `--force-new-cluster` has its own founding, and no other member.
-    pub fn is_forced_alone(&self, settings: &Settings) -> bool {
+    /// Returns whether an interrupted forced recovery has already stored its founding.
+    pub fn has_forced_founding(&self, settings: &Settings) -> bool {
         let founding = self.profile.record().stage.id().map(|id| id.0);
         let has_founding = self
             .history
@@ -68,50 +74,6 @@ impl Stored {
             .iter()
             .all(|ancestor| ancestor.founding != founding);
         self.history.has_old_force_flag(settings) && has_founding && self.profile.members.len() == 1
-    }
-}
-
-/// Returns whether other members respond, and make a quorum with this one. Forcing such a cluster again would discard the
-/// writes that this member has missed.
-fn has_quorum(own: &Profile, responses: &[(&String, &Profile)]) -> bool {
-    let is_up = |urls: &[String]| {
-        let mut found = responses.iter().filter(|(url, _)| urls.contains(url));
-        found.any(|(_, other)| own.shares_founding(other) && other.record().member != own.record().member)
-    };
-    let up = own.voters().filter(|voter| is_up(&voter.peer_urls)).count();
-    up > 0 && up + 1 > own.voters().count() / 2
-}
-
-fn force(settings: &Settings, own: &Profile, responses: &[(&String, &Profile)]) -> Step {
-    // A copy at another address, such as on a test machine, gets no clients of the cluster.
-    let is_in_place = own
-        .own_entry()
-        .is_some_and(|entry| overlap(&entry.peer_urls, &settings.peer_urls));
-    let has_successor = |other: &Profile| {
-        (own.shares_founding(other) && other.has_leader() && other.has_removed(own.record().member))
-            && other.member_at(&settings.peer_urls).is_some()
-    };
-    if let Some((url, _)) = responses.iter().find(|(_, other)| has_successor(other)) {
-        return Step::Stop(
-            Refusal::AddressTaken,
-            format!(
-                "the member has been permanently removed from the cluster at {url}, which works, and has given this address to \
-             another member. The data here is unchanged. Force it at another address, or stop that cluster first"
-            ),
-        );
-    }
-    match responses
-        .iter()
-        .find(|(url, other)| is_in_place && refuses_force(own, url, other))
-    {
-        Some((url, _)) => Step::Stop(
-            Refusal::SecondForce,
-            format!(
-                "the member at {url} was already forced to a new cluster, and --force-new-cluster belongs on one member only. \
-             The data here is unchanged. Stop that cluster first, or join it: {REJOIN}"
-            ),
-        ),
-        None => Step::Run(Entry::Force),
     }
 }
 
@@ -141,6 +103,11 @@ fn after_yielding(
     );
     let text = match own.member_at(urls) {
         Some(_) => text,
+        None if settings.force_new_cluster => {
+            format!(
+                "{text}. To keep both, remove this address from that cluster. This member has used --force-new-cluster already; {FORCE_AGAIN}"
+            )
+        }
         None => {
             text + ". To keep both, remove this address from that cluster, and start once with --force-new-cluster"
         }

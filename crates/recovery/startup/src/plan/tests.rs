@@ -264,6 +264,8 @@ fn flags_never_make_a_member_refuse_its_directory() {
         let facts = Facts::new(Directory::Stored(Box::new(Stored {
             profile: Profile::of_files(record, &History::default(), 4, &settings.peer_urls),
             history: History::default(),
+            has_lost_history: false,
+            etcd_peers: None,
             has_entries: true,
             last_index: 9,
             last_term: 2,
@@ -275,6 +277,44 @@ fn flags_never_make_a_member_refuse_its_directory() {
             decide(&settings, &facts, &[]),
             Step::Run(Entry::Restart)
         ));
+    }
+}
+
+#[test]
+fn the_force_flag_on_a_directory_of_etcd_acts_only_without_a_quorum() {
+    // The address of this member, the other members that respond, and whether it is forced.
+    let five = format!("{THREE},d=http://d:1,e=http://e:1");
+    for (address, running, is_forced) in [
+        ("a", "", true),
+        ("a", "b", true),
+        ("a", "bc", false),
+        ("copy", "bc", true),
+    ] {
+        let (mut settings, _) = empty_member("a=http://a:1");
+        (settings.force_new_cluster, settings.peer_urls) = (true, vec![url(address)]);
+        let all = members(&five, "abcde");
+        let (own, peers): (Vec<Member>, Vec<Member>) =
+            all.iter().cloned().partition(|member| member.name == "a");
+        let ids = (cluster(THREE).id().0, own[0].id.0);
+        let record = Record::at_start(None, ids, Start::Restart { has_history: true }, 3);
+        let facts = Facts::new(Directory::Stored(Box::new(Stored {
+            profile: Profile::of_files(record, &History::default(), 4, &settings.peer_urls),
+            history: History::default(),
+            has_lost_history: false,
+            etcd_peers: Some(peers),
+            has_entries: true,
+            last_index: 9,
+            last_term: 2,
+            promotion: None,
+            superseded: None,
+            absences: Default::default(),
+        })));
+        let answers = Vec::from_iter(running.chars().map(|name| etcd(&name.to_string(), all.clone())));
+        match decide(&settings, &facts, &answers) {
+            Step::Run(Entry::Force) if is_forced => {}
+            Step::Run(Entry::Restart) if !is_forced => {}
+            step => panic!("{step:?} at {address} beside {running:?}"),
+        }
     }
 }
 

@@ -127,9 +127,9 @@ pub(crate) fn inspect(
             tracing::warn!(path = %layout.founding().display(), "rebuilding a missing file");
             rebuilt
         }
-        Err(error) if !settings.force_new_cluster => fail!(
-            "cannot read {}: {error}. To rebuild this member, {REJOIN}. To continue from its data instead, use \
-             --force-new-cluster",
+        Err(error) if !history.as_ref().map_or(settings.force_new_cluster, is_forced) => fail!(
+            "cannot read {}: {error}. To rebuild this member, {REJOIN}. To continue from its data instead, run \
+             `quorateutl member force`",
             layout.founding().display()
         ),
         record => record.ok().flatten(),
@@ -149,20 +149,18 @@ pub(crate) fn inspect(
     }
     let (ids, has_history) = ((log.identity.cluster.0, log.identity.member.0), log.has_entries);
     let record = Record::at_start(stored.clone(), ids, Start::Restart { has_history }, random);
-    let mut history = history
-        .filter(|history| history.directory == record.directory)
-        .unwrap_or_else(|| History {
-            directory: record.directory,
-            origin: match record.stage {
-                Stage::New if stored.is_some_and(|stored| stored == record && stored.is_empty()) => {
-                    Origin::Empty
-                }
-                Stage::New => Origin::Restored,
-                Stage::Unidentified | Stage::Identified(_) => Origin::Unknown,
-            },
-            has_served: record.stage != Stage::New,
-            ..History::default()
-        });
+    let history = history.filter(|history| history.directory == record.directory);
+    let has_lost_history = history.is_none() && log.has_entries && stored.as_ref() == Some(&record);
+    let mut history = history.unwrap_or_else(|| History {
+        directory: record.directory,
+        origin: match record.stage {
+            Stage::New if stored.is_some_and(|stored| stored == record && stored.is_empty()) => Origin::Empty,
+            Stage::New => Origin::Restored,
+            Stage::Unidentified | Stage::Identified(_) => Origin::Unknown,
+        },
+        has_served: record.stage != Stage::New,
+        ..History::default()
+    });
     if history.lineage.head > log.last_index {
         // Entries can be applied before the local log has them. The files must not claim more than the log proves.
         (history.lineage.head, history.lineage.terms) = Default::default();
@@ -182,6 +180,10 @@ pub(crate) fn inspect(
             Profile::of_files(record, &history, process, &settings.peer_urls),
         ),
         history,
+        has_lost_history,
+        etcd_peers: locked
+            .etcd_members()?
+            .map(|known| known.peers().cloned().collect()),
         has_entries: log.has_entries,
         last_index: log.last_index,
         last_term: log.last_term,
@@ -243,9 +245,11 @@ fn with_listed_peers(settings: &Settings, mut profile: Profile) -> Profile {
     profile
 }
 
-/// Returns the record and the history with which a member enters its cluster. `random` is new.
+/// Returns the record and the history with which a member enters its cluster. `random` is new. `has_force_flag` is
+/// false if only a request has set `settings.force_new_cluster`, because a request spends no later flag.
 pub(crate) fn identity(
     settings: &Settings,
+    has_force_flag: bool,
     directory: &Directory,
     entry: &Entry,
     random: u128,
@@ -255,8 +259,8 @@ pub(crate) fn identity(
         (Entry::Restart, Directory::Stored(stored)) => {
             (stored.profile.record().clone(), stored.history.clone())
         }
-        // There is no member to remove, so the founding continues. The node still completes an interrupted force.
-        (Entry::Force, Directory::Stored(stored)) if stored.is_forced_alone(settings) => {
+        // The founding continues, and the node completes the forced recovery.
+        (Entry::Force, Directory::Stored(stored)) if stored.has_forced_founding(settings) => {
             (stored.profile.record().clone(), stored.history.clone())
         }
         (Entry::Force, Directory::Stored(stored)) => forced(settings, stored, random),
@@ -306,11 +310,14 @@ pub(crate) fn identity(
         }
         _ => return None,
     };
-    let history = History {
+    let mut history = History {
         directory: record.directory,
-        had_force_flag: settings.force_new_cluster,
+        had_force_flag: has_force_flag,
         ..history
     };
+    if settings.force_new_cluster {
+        history.forced_at.clone_from(&settings.peer_urls);
+    }
     Some((record, history))
 }
 

@@ -10,6 +10,7 @@ use crate::files::disk::read_existing;
 use crate::files::error::At;
 use crate::files::{Disk, Layout, Result, json};
 use crate::plan::{Directory, Facts};
+use crate::settings::ForceRequest;
 use model::Revision;
 use seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
@@ -81,6 +82,14 @@ impl ForceState {
                 has_begun: false,
             },
         )))
+    }
+
+    pub(super) fn progress(&self) -> ForceRequest {
+        if self.has_begun {
+            ForceRequest::Begun
+        } else {
+            ForceRequest::New
+        }
     }
 
     /// Returns why the request no longer applies.

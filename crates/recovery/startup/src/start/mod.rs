@@ -13,7 +13,7 @@ use crate::files::Disk;
 use crate::files::blocking::blocking;
 use crate::history::{Absences, Kept, Origin, Profile, Promotion, Rivals, RoundTrip, overlap, store_hints};
 use crate::plan::replica::RAISE_LIMIT;
-use crate::plan::{Directory, Entry, Facts, Step, find_hints, next_step};
+use crate::plan::{Directory, Entry, FORCE_AGAIN, Facts, Step, find_hints, next_step};
 use crate::supervisor::{Recorded, yield_to};
 use crate::{
     Activity, Addition, Answer, Environment, Error, Network, NewReplica, Restored, Settings, StartupState,
@@ -79,6 +79,7 @@ pub async fn start_keeping_cause(
     let (configured, mut force) = (settings, ForceState::load(&settings.layout())?);
     let settings = &Settings {
         force_new_cluster: settings.force_new_cluster || force.is_some(),
+        force_request: force.as_ref().map(ForceState::progress),
         ..settings.clone()
     };
     let mut run = Run {
@@ -129,7 +130,7 @@ pub async fn start_keeping_cause(
             Step::Listen => run.pause(LISTEN_STEP).await,
             Step::Wait(reason) => run.wait(reason, None).await,
             Step::WaitReworded { reason, formerly } => run.wait(reason, Some(formerly)).await,
-            Step::Run(entry) => return run.finish(entry, force).await,
+            Step::Run(entry) => return run.finish(entry, configured.force_new_cluster, force).await,
             Step::Stop(refusal, reason) => {
                 return run.discard_staging().and(Err(Error::Refused(refusal, reason)));
             }
@@ -423,12 +424,17 @@ impl Run<'_> {
         }
     }
 
-    async fn finish(mut self, entry: Entry, force: Option<ForceState>) -> Result<Started, Error> {
+    async fn finish(
+        mut self,
+        entry: Entry,
+        has_force_flag: bool,
+        force: Option<ForceState>,
+    ) -> Result<Started, Error> {
         let (settings, random) = (self.settings, self.environment.random());
-        let (record, history) = directory::identity(settings, &self.facts.directory, &entry, random)
-            .ok_or_else(|| {
-                Error::Failed("internal error: the start does not fit the data directory".to_owned())
-            })?;
+        let (record, history) =
+            directory::identity(settings, has_force_flag, &self.facts.directory, &entry, random).ok_or_else(
+                || Error::Failed("internal error: the start does not fit the data directory".to_owned()),
+            )?;
         let identity = Identity {
             member: model::MemberId(record.member),
             cluster: model::ClusterId(record.cluster),
@@ -542,7 +548,7 @@ fn log_entry(settings: &Settings, entry: &Entry, Identity { member, cluster }: I
     match entry {
         Entry::Restart if settings.force_new_cluster => {
             warn!(
-                "ignoring --force-new-cluster, because the cluster has grown since and has a quorum; remove the flag"
+                "ignoring --force-new-cluster, because it acts only once, and this member has already run with it; {FORCE_AGAIN}"
             );
         }
         Entry::Restart | Entry::Force => {

@@ -102,6 +102,34 @@ async fn members_yield_to_a_forced_one_until_their_record_is_deleted() {
     assert!(has(&cluster, 2, "before").await && !has(&cluster, 2, "forced").await);
 }
 
+/// Catches a copy that joins its original's cluster, and a moved member that a forgotten flag takes out of its own.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_spent_force_flag_at_another_address_is_refused() {
+    let mut cluster = Setup::default().flag("--force-new-cluster=true").start(2).await;
+    put(&cluster, 0, "key").await;
+    cluster.members.iter_mut().for_each(Member::kill);
+    cluster.start_all();
+    assert!(has(&cluster, 1, "key").await);
+    let list = cluster.client().await.member_list().await.unwrap();
+    assert_eq!(list.members().len(), 2);
+
+    let member = &mut cluster.members[0];
+    member.kill();
+    let moved = member.peer_url().replace("127.0.0.1", "127.0.0.2");
+    for flag in ["listen-peer-urls", "initial-advertise-peer-urls"] {
+        member.replace_flag(flag, &[format!("--{flag}={moved}")]);
+    }
+    let before = files(&member.data_dir());
+    member.start();
+    assert!(!member.wait(PATIENCE).await.success());
+    assert!(
+        member.log().contains("a moved member or a copy"),
+        "{}",
+        member.log_tail()
+    );
+    assert!(before == files(&member.data_dir()));
+}
+
 /// Catches a cluster that gets no ID after an upgrade, or a different one on each member.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_without_an_id_gets_one() {

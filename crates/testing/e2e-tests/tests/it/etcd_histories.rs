@@ -147,6 +147,28 @@ async fn a_forced_new_cluster_has_one_member() {
     migrate(&mut cluster, &["old", "forced"]).await;
 }
 
+/// Fault: the migration obeys a flag that etcd has used long ago, and removes the members that have joined since.
+#[needs(etcd)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_force_flag_that_etcd_has_used_is_spent() {
+    let etcd = etcd_binary();
+    let mut cluster = start_etcds(&etcd, 1, Setup::default()).await;
+    cluster.members[0].stop().await;
+    cluster.members[0].replace_flag("force-new-cluster", &["--force-new-cluster=true".to_owned()]);
+    cluster.members[0].start();
+    put(&cluster, 0, "forced").await;
+    for _ in 0..2 {
+        let added = cluster.add_member(true).await;
+        set_program(&mut cluster, added, Some(&etcd));
+        cluster.members[added].start();
+        cluster.promote(added).await;
+    }
+    migrate(&mut cluster, &["forced"]).await;
+    cluster.members[0]
+        .wait_for_log("ignoring --force-new-cluster")
+        .await;
+}
+
 /// A voter that this member has never heard of could also be a sign of a wrong import.
 #[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]

@@ -190,6 +190,12 @@ impl Host {
         };
         let settings = self.settings(config);
         self.started_at = now;
+        self.volume.has_seen_force_flag |= self.flags.force;
+        self.volume.force_flag = match self.volume.force_flag {
+            _ if !self.flags.force => volume::ForceFlag::Absent,
+            volume::ForceFlag::Absent => volume::ForceFlag::Given,
+            used => used,
+        };
         let is_decided = self.volume.dir.join("member/restoring/decided").exists();
         self.was_blank = !is_decided && !wal::Wal::exists(&self.volume.wal).unwrap_or(true);
         self.starting = Some(Starting {

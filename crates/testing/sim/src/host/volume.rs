@@ -24,6 +24,16 @@ const OWN_FILES: [&[&str]; 2] = [
     &["backup.db", "my.wal", "spare-keys.tmp"],
 ];
 
+/// The use of `--force-new-cluster` by the latest processes on a volume.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub enum ForceFlag {
+    #[default]
+    Absent,
+    Given,
+    /// A process has served with it, and all later ones have had it too.
+    Spent,
+}
+
 /// The state of a volume when its repair began, or before its log was damaged.
 #[derive(Clone)]
 pub struct BeforeRepair {
@@ -78,6 +88,9 @@ pub struct Volume {
     pub(crate) initial_cluster: Option<String>,
     /// Whether all starts since it was forced had the flag.
     pub has_force_flag: bool,
+    /// Whether any process on it has had `--force-new-cluster`, so that the flag may be spent.
+    pub has_seen_force_flag: bool,
+    pub force_flag: ForceFlag,
     /// Whether it was copied from a volume that has continued since.
     pub is_copy: bool,
     /// Whether its cluster has removed its member.

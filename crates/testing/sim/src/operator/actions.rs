@@ -111,9 +111,12 @@ pub const ACTIONS: [(&str, Action); 49] = [
 ];
 
 /// Actions that need an undisturbed cluster. No seed draws them: a run asks for one by name, and takes it once.
-const DIRECTED_ACTIONS: [(&str, Action); 6] = [
+const DIRECTED_ACTIONS: [(&str, Action); 7] = [
     ("keep the old side", |run, host| {
         run.keep_the_old_side(host % VOTERS)
+    }),
+    ("forget the flag to force", |run, host| {
+        run.forget_force_flag(host % VOTERS)
     }),
     ("lose a watched write", |run, host| {
         run.lose_watched_write(host % VOTERS)

@@ -5,6 +5,7 @@
 mod authority;
 
 use super::steps::{HOSTS, Operator};
+use crate::host::volume::ForceFlag;
 use crate::host::writes::{Writes, writes_of};
 use crate::oracle::Violation;
 use crate::world::time::{Nanos, SECOND};
@@ -228,6 +229,9 @@ impl Operator<'_> {
             }
         }
         volume.has_served |= is_serving;
+        if is_serving && volume.force_flag == ForceFlag::Given {
+            volume.force_flag = ForceFlag::Spent;
+        }
         volume.was_removed |= node.is_removed();
         if is_new
             && node

@@ -58,7 +58,6 @@ impl Operator<'_> {
         self.expect("the forced start", 15 * SECOND, |run| {
             run.is_working_voter(host, host)
         })?;
-        // A second crash of this member, before the others respond, would force it again.
         self.sim.hosts.iter().for_each(|host| host.crashes.plan(None));
         for other in (0..VOTERS).filter(|other| *other != host) {
             self.add_member(host, other)?;

@@ -7,6 +7,7 @@ mod backups;
 mod checks;
 mod damage;
 mod engines;
+mod force_flags;
 mod force_requests;
 mod foundings;
 mod migration;

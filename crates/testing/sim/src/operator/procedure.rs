@@ -186,7 +186,7 @@ impl Operator<'_> {
                 self.sim.count("recoveries by force");
 
                 self.keep_history(host)?;
-                self.begin_force(host);
+                self.force_for_certain(host)?;
             }
             (None, Some(snapshot)) => {
                 self.sim.count("recoveries by restore");

@@ -109,6 +109,7 @@ impl Operator<'_> {
             match &transition {
                 Transition::Started(started) => {
                     self.check_take_over(host)?;
+                    self.check_force(host, started)?;
                     self.on_started(host, started);
                     // A promotion has its own checks.
                     if started.is_forced && self.sim.hosts[host].flags.force {

@@ -36,6 +36,7 @@ pub fn outcome(error: &Error) -> Option<&'static str> {
         Error::Refused(Refusal::UsedId, _) => "stops: used ID",
         Error::Refused(Refusal::Copy, _) => "stops: copy",
         Error::Refused(Refusal::SecondForce, _) => "stops: second force",
+        Error::Refused(Refusal::UnclearForce, _) => "stops: unclear force",
         Error::Refused(Refusal::NoCluster, _) => "stops: no cluster",
         Error::Refused(Refusal::NotListed, _) => "stops: not listed",
         Error::Refused(Refusal::NoRestore, _) => "stops: no restore",

@@ -76,3 +76,27 @@ fn watchers_that_miss_a_recovery_are_detected() {
     let missed = seeded_bugs::local::undetected(bugs.into_iter(), || lose_watched_writes().is_err());
     assert!(missed.is_empty(), "seeded bugs were not detected: {missed:?}");
 }
+
+/// Runs a directed action with some seeds, and returns the sum of a counter.
+fn count_in(action: &'static str, counter: &str) -> Result<u64, String> {
+    let plot = Plot::Operator(Some(action));
+    let reports = (0..12)
+        .map(|seed| run_seed(seed, Some(plot.config(seed)), false).map_err(|failure| failure.to_string()));
+    reports.map(|report| Ok(report?.totals[counter])).sum()
+}
+
+/// Returns whether an action fails with a crash after any of its steps.
+#[cfg(feature = "bugs")]
+fn fails_after_a_crash(action: &'static str) -> bool {
+    (0..5).any(|seed| crash_after_each_step(seed, Plot::Operator(Some(action)), |_| Loss::Nothing).is_err())
+}
+
+full_tests! {
+    a_forgotten_flag_forces_once => assert!(count_in("forget the flag to force", "forgotten flags").unwrap() >= 4),
+    a_forgotten_flag_completes_its_force => crash_throughout("forget the flag to force", 10),
+}
+
+seeded_bugs::test_detection!(misread_force_flags_are_detected, startup::ForceFlagBug, || {
+    count_in("forget the flag to force", "forgotten flags").is_err()
+        || fails_after_a_crash("forget the flag to force")
+});
