@@ -64,6 +64,8 @@ pub enum Refusal {
     SecondForce,
     /// Its `--force-new-cluster` may be left over from an earlier recovery.
     UnclearForce,
+    /// It has bootstrapped alone, and its settings list other members.
+    Alone,
     /// Its backup cannot be restored.
     NoRestore,
     /// The founders have restored different states.

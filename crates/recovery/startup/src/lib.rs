@@ -62,4 +62,6 @@ pub use start::{begin_repair_after, start_keeping_cause};
 /// The earlier name of [`StartupState`].
 pub use startup_state::StartupState as Lobby;
 pub use startup_state::{Caller, StartupState};
+#[doc(hidden)]
+pub use supervisor::InitialMembersBug;
 pub use supervisor::{PromotionMarks, Supervisor, VoterSurvey};

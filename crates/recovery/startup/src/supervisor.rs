@@ -1,10 +1,12 @@
 //! Runs the `Guard` of a member: exchanges profiles with the other members, and stores what changes.
 
 mod history_file;
+mod initial_members;
 mod polls;
 mod promotion;
 mod reports;
 
+pub use initial_members::InitialMembersBug;
 pub use promotion::{PromotionMarks, VoterSurvey};
 
 use crate::Refusal;
@@ -21,6 +23,7 @@ use crate::plan::HELD_BACK;
 use crate::startup_state::CALLERS_MAX;
 use crate::{Cause, Fault};
 use crate::{Error, Network, Node, Settings};
+use initial_members::ListedOthers;
 use model::MemberId;
 use polls::Round;
 use reports::Reports;
@@ -58,6 +61,9 @@ pub struct Supervisor {
     gate: Arc<Gate>,
     stage: (watch::Sender<Stage>, watch::Receiver<Stage>),
     may_serve: watch::Sender<bool>,
+    listed_others: Option<ListedOthers>,
+    /// Whether it is known that `listed_others` do not keep the member from serving.
+    fits_list: watch::Sender<bool>,
     node: OnceLock<Arc<dyn Node>>,
     /// `None` until the log is replayed, and after a failure.
     state: Mutex<Option<State>>,
@@ -90,13 +96,16 @@ impl Supervisor {
         if let Some(details) = &mut initial.profile.details {
             details.token = Some(token_digest(&settings.token));
         }
+        let listed_others = ListedOthers::of(settings, &initial.history);
         Supervisor {
+            fits_list: watch::Sender::new(listed_others.is_none()),
+            listed_others,
             reports: Reports::new(initial.absences.clone()),
             history_file: Default::default(),
             layout: settings.layout(),
             disk,
             network,
-            quorum: settings.target_voters.map_or(Quorum::Majority, |_| Quorum::All),
+            quorum: initial_members::quorum(settings),
             campaigns_early: settings.campaigns_early,
             stage: watch::channel(initial.profile.record().stage),
             may_serve: watch::Sender::new(initial.history.has_served),
@@ -179,7 +188,8 @@ impl Supervisor {
 
     /// Completes when the member may serve clients and write to the backup, as far as its history is concerned.
     pub async fn cleared(&self) {
-        // The sender lives as long as `self`.
+        // The senders live as long as `self`.
+        let _ = self.fits_list.subscribe().wait_for(|fits| *fits).await;
         let _ = self.may_serve.subscribe().wait_for(|may| *may).await;
     }
 
@@ -269,7 +279,11 @@ impl Supervisor {
                 () = this.raise_after_choices(&*stopping) => {}
             }
         });
-        self.poll(&**node).await;
+        futures::join!(
+            self.poll(&**node),
+            self.check_listed_others(&**node),
+            self.report_missing_members()
+        );
     }
 
     /// Passes an event to the guard, and makes its state durable.

@@ -1,7 +1,7 @@
 //! Finds a member that was started alone before it was configured as part of a cluster.
 //!
-//! As in etcd, its data directory decides, so it remains a cluster of one. It keeps serving, because the operator may be
-//! about to add the other members.
+//! The start refuses such a member if the mistake is certain. Otherwise it serves, because the operator may be about to add
+//! the other members.
 
 /// Returns the warning for a member whose `--initial-cluster` names these other members.
 pub fn lone_member_warning(node: &node::Handle, listed: &[String]) -> Option<String> {

@@ -198,6 +198,15 @@ impl Founder {
             && (self.own.has_heard || self.peers.values().any(|(_, peer)| objects(peer)))
     }
 
+    /// Returns the initial members that an empty cluster needs, and that have not responded.
+    pub(crate) fn missing(&self) -> impl Iterator<Item = u64> {
+        let waits = self.quorum == Quorum::All && self.own.record.is_empty() && !self.is_held_back();
+        let members = self.own.members.keys().copied();
+        members.filter(move |member| {
+            waits && *member != self.own.record.member && !self.peers.contains_key(member)
+        })
+    }
+
     /// Learns from a member with the same history.
     fn follow(&mut self, peer: &Record) {
         let own = &mut self.own.record;

@@ -16,8 +16,8 @@
 //! Members send each other their [`Status`], and [`Founder`] runs single-decree Paxos on these. Two IDs for one history
 //! would stop healthy members, so a simpler rule such as "the first member chooses" is not enough with crashes.
 //!
-//! - A new cluster needs a majority of its initial members, or all of them with automatic replacement. It exchanges no
-//!   raft message before that. Empty members that have heard from a member with data do not take part.
+//! - An empty cluster needs all of its initial members, and a restored one a majority. It exchanges no raft message
+//!   before that. Empty members that have heard from a member with data do not take part.
 //! - A cluster with a history but without an ID keeps running, and gets one when all its members take part. A majority
 //!   would not be enough, because its members can change.
 //!

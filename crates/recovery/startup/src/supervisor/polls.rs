@@ -19,7 +19,7 @@ const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval of requests to a connected member that runs etcd. Each costs it new connections, and its successor calls by itself.
 const ETCD_POLL_INTERVAL: Duration = Duration::from_secs(300);
 /// Time limit of a request.
-const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The state of the guard from which requests are sent.
 pub(super) struct Round {

@@ -22,7 +22,7 @@ async fn commands_accept_all_endpoints_and_the_names_of_members() {
 
 /// Fault: members that were started alone before they were configured as a cluster take separate writes, and look healthy.
 #[tokio::test(flavor = "multi_thread")]
-async fn members_that_were_first_started_alone_serve_with_a_warning() {
+async fn members_that_were_first_started_alone_stop_unless_they_may_grow() {
     let mut cluster = Setup::default().prepare(2);
     let everyone = [format!("--initial-cluster={}", cluster.initial_cluster())];
     for member in &mut cluster.members {
@@ -35,11 +35,27 @@ async fn members_that_were_first_started_alone_serve_with_a_warning() {
     let (success, text) = quoratectl(&cluster.endpoints()).run(&["snapshot", "save", "/nonexistent/db"], "");
     assert!(!success && text.contains("different clusters"), "{text}");
 
-    let member = &mut cluster.members[0];
-    member.stop().await;
-    member.replace_flag("initial-cluster", &everyone);
-    member.start();
-    member.wait_for_log("this member runs alone").await;
+    let existing = ["--initial-cluster-state=existing".to_owned()];
+    let assert_refused = async |member: &mut e2e_tests::Member| {
+        member.start();
+        assert!(!member.wait(std::time::Duration::from_secs(60)).await.success());
+        let log = member.log();
+        assert!(
+            log.contains("was bootstrapped alone") && log.contains("member set-aside"),
+            "{log}"
+        );
+    };
+    for member in &mut cluster.members {
+        member.stop().await;
+    }
+    for member in &mut cluster.members {
+        member.replace_flag("initial-cluster", &everyone);
+        assert_refused(member).await;
+        member.replace_flag("initial-cluster-state", &existing);
+    }
+    cluster.members[0].start();
+    cluster.members[0].wait_for_log("this member runs alone").await;
+    assert_refused(&mut cluster.members[1]).await;
     ctl.ok(&["put", "key", "value"]);
     for command in [&["endpoint", "health"][..], &["endpoint", "status"], &["top"]] {
         let text = ctl.ok(command);
@@ -51,7 +67,6 @@ async fn members_that_were_first_started_alone_serve_with_a_warning() {
     // Installers replace a member that has an error in its status.
     assert!(cluster.status(0).await.unwrap().errors().is_empty());
 
-    cluster.members[1].stop().await;
     ctl.ok(&[
         "member",
         "add",

@@ -74,7 +74,13 @@ async fn metrics_port_responds_before_the_first_quorum() {
             .1
             .contains("etcd_server_has_leader 0")
     );
+    // The probes also work while a majority waits for the last initial member.
     cluster.members[1].start();
+    let missing = format!("start {}, or", cluster.members[2].peer_url());
+    cluster.members[0].wait_for_log(&missing).await;
+    assert_eq!(get(port, "/livez").await.unwrap().0, 200);
+    assert_eq!(get(port, "/readyz").await.unwrap().0, 503);
+    cluster.members[2].start();
     cluster.wait_serving(0).await;
     assert_eq!(get(port, "/readyz").await.unwrap().0, 200);
 }

@@ -68,7 +68,8 @@ async fn the_log_of_a_restart_tells_whether_the_member_still_belongs() {
 /// Fault: an operator looks for a problem where there is none, and learns to ignore warnings.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_first_start_does_not_warn_about_peers_or_files() {
-    let (mut cluster, mut without_quorum) = (Setup::default().prepare(3), Setup::default().prepare(3));
+    let partial = Setup::default().flag("--unsafe-allow=partial-bootstrap");
+    let (mut cluster, mut without_quorum) = (partial.prepare(3), Setup::default().prepare(3));
     without_quorum.members[0].start();
     cluster.members[0].start();
     cluster.members[1].start();
@@ -78,6 +79,7 @@ async fn a_first_start_does_not_warn_about_peers_or_files() {
         let first = log.lines().find(|line| line.contains(text)).unwrap();
         assert!(first.starts_with(r#"{"level":"info""#), "{first}");
     }
+    cluster.wait_serving(0).await;
     // A member that stays away is a problem.
     let is_warning =
         |line: &str| line.starts_with(r#"{"level":"warn""#) && line.contains("peer is not reachable");

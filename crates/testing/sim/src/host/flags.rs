@@ -12,6 +12,8 @@ pub struct Flags {
     pub token: String,
     pub is_existing: bool,
     pub force: bool,
+    /// `--unsafe-allow=partial-bootstrap`.
+    pub allows_partial_bootstrap: bool,
     pub replaces: bool,
     pub is_replica: bool,
     pub accepted_log_loss: u64,

@@ -165,7 +165,13 @@ impl Host {
         settings.peer_urls = vec![self.url.clone()];
         settings.data_dir.clone_from(&self.volume.dir);
         settings.wal_dir = Some(self.volume.wal.clone());
-        settings.initial_cluster.clone_from(&self.flags.initial_cluster);
+        let listed = self.volume.own_initial_cluster.as_ref();
+        settings
+            .initial_cluster
+            .clone_from(listed.unwrap_or(&self.flags.initial_cluster));
+        if self.flags.allows_partial_bootstrap {
+            settings.unsafe_allow = [support::Unsafe::PartialBootstrap].into_iter().collect();
+        }
         settings.token.clone_from(&self.flags.token);
         settings.is_existing = self.flags.is_existing;
         settings.force_new_cluster = self.flags.force;

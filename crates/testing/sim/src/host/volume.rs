@@ -84,8 +84,12 @@ pub struct Volume {
     pub has_joined: bool,
     /// Whether it began as a first member of a cluster without data.
     pub has_founded: bool,
+    /// Whether a process on it has served in a cluster with other members.
+    pub has_had_peers: bool,
     /// The operator's `--initial-cluster` at its restore or first start.
     pub(crate) initial_cluster: Option<String>,
+    /// The `--initial-cluster` that the operator uses with this volume, in place of the usual one.
+    pub(crate) own_initial_cluster: Option<String>,
     /// Whether all starts since it was forced had the flag.
     pub has_force_flag: bool,
     /// Whether any process on it has had `--force-new-cluster`, so that the flag may be spent.

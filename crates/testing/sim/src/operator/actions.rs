@@ -111,10 +111,13 @@ pub const ACTIONS: [(&str, Action); 49] = [
 ];
 
 /// Actions that need an undisturbed cluster. No seed draws them: a run asks for one by name, and takes it once.
-const DIRECTED_ACTIONS: [(&str, Action); 7] = [
+const DIRECTED_ACTIONS: [(&str, Action); 10] = [
     ("keep the old side", |run, host| {
         run.keep_the_old_side(host % VOTERS)
     }),
+    ("wipe the majority", |run, host| run.wipe_majority(host % VOTERS)),
+    ("list members that ran alone", |run, _| run.list_lone_members()),
+    ("shrink to one member", |run, _| run.shrink_to_one_member()),
     ("forget the flag to force", |run, host| {
         run.forget_force_flag(host % VOTERS)
     }),

@@ -229,6 +229,7 @@ impl Operator<'_> {
             }
         }
         volume.has_served |= is_serving;
+        volume.has_had_peers |= is_serving && node.cluster().members().len() > 1;
         if is_serving && volume.force_flag == ForceFlag::Given {
             volume.force_flag = ForceFlag::Spent;
         }

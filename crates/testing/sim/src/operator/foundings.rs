@@ -60,8 +60,16 @@ impl Operator<'_> {
         }
     }
 
+    /// Lets a majority agree on the ID, which has more ways to go wrong than an agreement of all.
+    pub(super) fn allow_partial_bootstrap(&mut self) {
+        for host in &mut self.sim.hosts {
+            host.flags.allows_partial_bootstrap = true;
+        }
+    }
+
     /// The only founder that knows the ID is down while the others are apart, so that they need a second ballot.
     pub(super) fn disturb_first_start(&mut self) -> Result<(), Violation> {
+        self.allow_partial_bootstrap();
         if let Some((decided, undecided)) = self.await_half_agreement()? {
             self.sim.count("second ballots");
             self.stop(decided);
@@ -97,6 +105,7 @@ impl Operator<'_> {
 
     /// One founder stops before it has learned the ID. The others acknowledge writes, and lose their disks.
     pub(super) fn interrupt_founding(&mut self, _: usize) -> Result<(), Violation> {
+        self.allow_partial_bootstrap();
         self.found_again()?;
         let Some((_, undecided)) = self.await_half_agreement()? else {
             return Ok(());

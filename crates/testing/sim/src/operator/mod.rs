@@ -10,6 +10,7 @@ mod engines;
 mod force_flags;
 mod force_requests;
 mod foundings;
+mod initial_members;
 mod migration;
 mod procedure;
 mod revisions;

@@ -37,6 +37,7 @@ pub fn outcome(error: &Error) -> Option<&'static str> {
         Error::Refused(Refusal::Copy, _) => "stops: copy",
         Error::Refused(Refusal::SecondForce, _) => "stops: second force",
         Error::Refused(Refusal::UnclearForce, _) => "stops: unclear force",
+        Error::Refused(Refusal::Alone, _) => "stops: alone",
         Error::Refused(Refusal::NoCluster, _) => "stops: no cluster",
         Error::Refused(Refusal::NotListed, _) => "stops: not listed",
         Error::Refused(Refusal::NoRestore, _) => "stops: no restore",

@@ -100,3 +100,21 @@ seeded_bugs::test_detection!(misread_force_flags_are_detected, startup::ForceFla
     count_in("forget the flag to force", "forgotten flags").is_err()
         || fails_after_a_crash("forget the flag to force")
 });
+
+/// Returns the lowest number of runs that have reached the check of one of these actions.
+fn start_with_other_lists() -> Result<u64, String> {
+    let empty = count_in("wipe the majority", "empty majorities")?;
+    let lone = count_in("list members that ran alone", "lists of lone members")?;
+    let shrunk = count_in("shrink to one member", "shrunk clusters")?;
+    Ok(empty.min(lone).min(shrunk))
+}
+
+full_tests! {
+    a_new_cluster_needs_all_listed_members => assert!(start_with_other_lists().unwrap() >= 4),
+}
+
+seeded_bugs::test_detection!(
+    clusters_without_their_members_are_detected,
+    startup::InitialMembersBug,
+    || { start_with_other_lists().is_err() }
+);

@@ -126,6 +126,13 @@ impl Guard {
         self.founder.is_held_back() && self.own.status.has_heard
     }
 
+    /// Returns the peer URLs of the initial members without which the bootstrap cannot begin.
+    pub fn missing_founders(&self) -> Vec<String> {
+        let missing: BTreeSet<u64> = self.founder.missing().collect();
+        let members = self.own.peers().filter(|member| missing.contains(&member.id.0));
+        members.map(|member| member.peer_urls.join(",")).collect()
+    }
+
     /// Takes note of the applied state, and of the connections.
     pub fn set_view(&mut self, view: &NodeView, is_connected: &dyn Fn(MemberId) -> bool) {
         self.founder.set_view(founder_view(view));

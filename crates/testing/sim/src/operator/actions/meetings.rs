@@ -41,8 +41,11 @@ impl Operator<'_> {
         let usual = std::mem::replace(&mut self.sim.hosts[host].flags, flags);
         let serves = self.await_service(host)?;
         self.sim.hosts[host].flags = usual;
-        // The rest of the run expects the usual settings at every member.
+        // The rest of the run expects the usual settings at every member, but the usual list would stop this one.
         self.stop(host);
+        if serves {
+            self.sim.hosts[host].volume.own_initial_cluster = Some(initial_cluster([host]));
+        }
         Ok(self.await_service(host)? && serves)
     }
 

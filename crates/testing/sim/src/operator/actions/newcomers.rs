@@ -23,10 +23,11 @@ impl Operator<'_> {
     pub(super) fn miss_bootstrap(&mut self, host: usize) -> Result<(), Violation> {
         let host = host % VOTERS;
         self.prepare_bootstrap()?;
-        // With automatic replacement, a bootstrap waits for all initial members.
+        // With automatic replacement, a bootstrap always waits for all initial members.
         for machine in &mut self.sim.hosts {
             machine.flags.replaces = false;
         }
+        self.allow_partial_bootstrap();
         self.begin_during_outage(host)?;
         self.cut_off(1 << host);
         (0..VOTERS).for_each(|other| self.start(other));

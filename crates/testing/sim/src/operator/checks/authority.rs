@@ -76,6 +76,7 @@ impl Operator<'_> {
             "old site",
             "usurper",
             "dropped",
+            "alone",
             "promotion",
         ]
         .iter()
@@ -151,6 +152,11 @@ impl Operator<'_> {
             }
             "stops: usurper" => acts.quorums_around(since).flatten().any(|other| *other != own),
             "stops: dropped" => acts.has_chosen,
+            "stops: alone" => {
+                let lists_others = |list: &String| list.contains(',');
+                (volume.has_founded && !volume.has_had_peers)
+                    && lists_others(&self.sim.hosts[host].flags.initial_cluster)
+            }
             _ => true,
         };
         if is_meant {
