@@ -47,11 +47,16 @@ impl Directory {
             return Err(Failure::error(format!(
                 "stat {}: no such file or directory",
                 member
-                    .join(if member.join("snap/db").exists() {
-                        "store"
-                    } else {
-                        "snap/db"
-                    })
+                    .join(
+                        if ["snap/db", "snap/.touch"]
+                            .iter()
+                            .any(|name| member.join(name).exists())
+                        {
+                            "store"
+                        } else {
+                            "snap/db"
+                        }
+                    )
                     .display()
             )));
         };

@@ -36,6 +36,7 @@ pub fn start_settings(config: &Config) -> startup::Settings {
     settings.learners_max = config.learners_max;
     settings.auto_repair = config.auto_repair;
     settings.campaigns_early = config.election_tick_advance;
+    settings.keeps_placeholder = crate::data::data_dir::is_run_by_k0s();
     settings.has_random_ports = config
         .listen_peer
         .iter()

@@ -43,6 +43,8 @@ pub struct Settings {
     pub auto_repair: bool,
     /// `--initial-election-tick-advance`.
     pub campaigns_early: bool,
+    /// `member/snap/db` must exist, because the program that runs this member would otherwise add it to its cluster again.
+    pub keeps_placeholder: bool,
     /// All peer listeners have ports that the system has just chosen, so no other member can call this one.
     pub has_random_ports: bool,
 }

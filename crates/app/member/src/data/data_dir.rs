@@ -126,17 +126,19 @@ pub fn explain(error: anyhow::Error, config: &Config) -> anyhow::Error {
     error.context(advice)
 }
 
-/// Several guides to etcd back it up with `cp`, which succeeds with the placeholder too.
-pub(crate) const NO_BACKUP: &str = "member/snap/db is a placeholder in Quorate, and a copy of it has no data; back up with `quoratectl snapshot save`";
+/// Several guides to etcd back it up with `cp`.
+pub(crate) const NO_BACKUP: &str =
+    "Quorate keeps no data in member/snap/db; back up with `quoratectl snapshot save`";
 
-/// Logs [`NO_BACKUP`]. It is a warning beside the database of etcd, because a backup job for etcd may still run.
+/// Returns whether k0s has started this process. It takes a missing `member/snap/db` for a member that has yet to join.
+pub(crate) fn is_run_by_k0s() -> bool {
+    std::env::var_os("_K0S_MANAGED").is_some_and(|value| value == "yes")
+}
+
+/// Logs [`NO_BACKUP`] if a copy of that file would succeed.
 pub(crate) fn log_placeholder(config: &Config) {
-    if !config.engine().is_durable() {
-        return;
-    }
-    match config.data_dir.join("member/snap/db.imported").exists() {
-        true => tracing::warn!("{NO_BACKUP}"),
-        false => tracing::info!("{NO_BACKUP}"),
+    if config.engine().is_durable() && is_run_by_k0s() {
+        tracing::warn!("{NO_BACKUP}");
     }
 }
 

@@ -35,7 +35,7 @@ pub fn report(cluster: &ClusterState) -> Result {
         "next"
     ))?;
     print_line(format!(
-        "{:<8} change backup jobs that copy member/snap/db to `snapshot save`: in Quorate, that file has no data",
+        "{:<8} change backup jobs that copy member/snap/db to `snapshot save`: Quorate has no such file",
         "next"
     ))?;
     print_line(format!(

@@ -66,7 +66,11 @@ impl Quorate {
         let database = host.member("snap/db");
         let before = fs::read(&database);
         drop(take_over(host).unwrap());
-        fs::remove_file(&database).unwrap();
+        if host.member("snap/.touch").exists() {
+            fs::remove_dir_all(host.member("snap/.touch")).unwrap();
+        } else {
+            fs::remove_file(&database).unwrap();
+        }
         if let Ok(before) = before {
             fs::write(&database, before).unwrap();
         }

@@ -106,8 +106,12 @@ fn the_log_of_another_member() {
     let error = open(&host).unwrap().take_over(other, false).err().unwrap();
     assert!(error.to_string().contains("belongs to member 1"), "{error}");
 
-    let text = fs::read_to_string(host.member("snap/db")).unwrap();
-    fs::write(host.member("snap/db"), text.replace("member 1", "member 2")).unwrap();
+    let text = fs::read_to_string(host.member("snap/.touch/README")).unwrap();
+    fs::write(
+        host.member("snap/.touch/README"),
+        text.replace("member 1", "member 2"),
+    )
+    .unwrap();
     assert_refused(&host, "belongs to member 2");
 }
 

@@ -6,6 +6,7 @@
 //! | `member/snap/db` | store | owner |
 //! | --- | --- | --- |
 //! | a placeholder, which etcd cannot open | any | Quorate |
+//! | missing, and the `marker` stops etcd | any | Quorate |
 //! | a database | none | etcd |
 //! | a database | exists | the program that wrote to the log last |
 //!
@@ -25,6 +26,7 @@ mod etcd_members;
 pub mod handoff;
 mod import;
 pub(crate) mod log;
+mod marker;
 pub(crate) mod new_member;
 pub(crate) mod open;
 mod owner;
@@ -44,6 +46,8 @@ pub use crate::files::layout::current_store;
 pub use accepted_loss::{AcceptedLoss, ConsentBug};
 pub use downgrade::check_log_for_downgrade;
 pub use import::import_received_snapshot;
+#[doc(hidden)]
+pub use marker::MarkerBug;
 pub use new_member::{NewMember, NextRevision, awaits_raise};
 pub use open::{DataDir, Options};
 pub use placeholder::{Identity, create_for_restore};

@@ -4,7 +4,7 @@ use crate::data_dir::import::{self, Database, Import};
 use crate::data_dir::log::Log;
 use crate::data_dir::owner::{Comparison, Owner};
 use crate::data_dir::store::Store;
-use crate::data_dir::{Identity, KnownMembers, StoreOpener, placeholder};
+use crate::data_dir::{Identity, KnownMembers, StoreOpener, marker, placeholder};
 use crate::files::disk::{lock, open_existing};
 use crate::files::error::{At, REJOIN, fail};
 use crate::files::{Disk, Layout, Result};
@@ -37,9 +37,9 @@ pub struct DataDir {
 }
 
 pub(crate) enum State {
-    /// Has a placeholder, which may name the member.
+    /// Has a placeholder or the marker, which may name the member.
     Quorate(Option<Identity>),
-    /// Is empty or Quorate's, but has no placeholder.
+    /// Is empty or Quorate's, but has neither.
     Unmarked {
         store: Option<Box<Store>>,
         /// Whether an outdated database of etcd is in the way.
@@ -68,12 +68,17 @@ impl DataDir {
                 state
             }
             None => {
-                check_complete(&layout, &options.open_store, false)?;
-                let store = layout.current_store()?;
-                let store = store.map(|path| Store::open(&path, &options.open_store));
-                State::Unmarked {
-                    store: store.transpose()?.map(Box::new),
-                    has_database: false,
+                let identity = marker::read(&layout)?;
+                check_complete(&layout, &options.open_store, identity.is_some())?;
+                if identity.is_some() {
+                    State::Quorate(identity)
+                } else {
+                    let store = layout.current_store()?;
+                    let store = store.map(|path| Store::open(&path, &options.open_store));
+                    State::Unmarked {
+                        store: store.transpose()?.map(Box::new),
+                        has_database: false,
+                    }
                 }
             }
         };

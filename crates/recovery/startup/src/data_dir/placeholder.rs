@@ -1,8 +1,8 @@
 //! The placeholder for etcd's database. It also names the member, which ties the store to its log.
 //!
 //! etcd and Quorate can continue the same log, but each has its own applied state. The placeholder keeps etcd from
-//! starting, and renaming that one file hands the directory over in either direction. It is a text file with two fixed
-//! lines, followed by the hexadecimal `member ID` and `cluster ID` once the log exists.
+//! starting, and renaming that one file hands the directory over. It is a text file with two fixed lines, which the
+//! hexadecimal `member ID` and `cluster ID` may follow. Once the log exists, the [marker](super::marker) replaces it.
 
 use crate::files::error::At;
 use crate::files::{Disk, Layout, Result};
@@ -28,16 +28,23 @@ pub struct Identity {
 pub(crate) fn read_identity(file: &File, path: &Path) -> Result<Option<Identity>> {
     let mut text = Vec::new();
     file.take(BYTES_MAX).read_to_end(&mut text).at(path)?;
-    let text = String::from_utf8_lossy(&text);
+    Ok(parse_identity(&text))
+}
+
+pub(super) fn parse_identity(text: &[u8]) -> Option<Identity> {
+    let text = String::from_utf8_lossy(text);
     let field = |name: &str| {
         let digits = text.lines().find_map(|line| line.strip_prefix(name))?;
         u64::from_str_radix(digits, 16).ok()
     };
-    let ids = field("member ").zip(field("cluster "));
-    Ok(ids.map(|(member, cluster)| Identity {
-        member: MemberId(member),
-        cluster: ClusterId(cluster),
-    }))
+    Some(Identity {
+        member: MemberId(field("member ")?),
+        cluster: ClusterId(field("cluster ")?),
+    })
+}
+
+pub(super) fn identity_lines(Identity { member, cluster }: Identity) -> String {
+    format!("member {:x}\ncluster {:x}\n", member.0, cluster.0)
 }
 
 /// Replaces the file `member/snap/db` by a placeholder.
@@ -65,13 +72,5 @@ pub fn create_for_restore(data_dir: &Path) -> Result<()> {
 }
 
 fn text(identity: Option<Identity>) -> String {
-    match identity {
-        Some(Identity { member, cluster }) => {
-            format!(
-                "{PLACEHOLDER_TEXT}member {:x}\ncluster {:x}\n",
-                member.0, cluster.0
-            )
-        }
-        None => PLACEHOLDER_TEXT.to_owned(),
-    }
+    PLACEHOLDER_TEXT.to_owned() + &identity.map(identity_lines).unwrap_or_default()
 }

@@ -1,16 +1,16 @@
 //! Gives a data directory back to etcd, which continues as the same member.
 //!
 //! etcd's database is written under a temporary name, and the log is rewritten in place. Quorate can still start then.
-//! The rename of the database over the placeholder changes the owner, and the store is removed last.
+//! The rename of the database to `member/snap/db` changes the owner. The marker and the store are removed last.
 //!
 //! The log is rewritten in place because its directory may be a mount point or contain other files.
 
 use crate::bugs::DataDirBug;
-use crate::data_dir::DataDir;
 use crate::data_dir::log::{Log, last_index, term_at};
 use crate::data_dir::open::State;
 use crate::data_dir::store::{Store, remove_stores};
 use crate::data_dir::take_over::{check_identity, check_voters, mark};
+use crate::data_dir::{DataDir, marker};
 use crate::files::error::{At, fail};
 use crate::files::layout::{Layout, SCRATCH};
 use crate::files::{Disk, Result};
@@ -206,6 +206,7 @@ fn replace_log(disk: &Disk, dir: &Path, old: &Log, new: &Recovered) -> Result<()
 
 /// Removes Quorate's files from a directory that belongs to etcd.
 fn remove_leftovers(disk: &Disk, layout: &Layout) -> Result<()> {
+    marker::remove(disk, layout)?;
     remove_stores(disk, layout)?;
     disk.remove_tree(&layout.unfinished_store())?;
     for name in SCRATCH {

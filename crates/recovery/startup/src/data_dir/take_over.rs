@@ -6,7 +6,7 @@ use crate::data_dir::log::{Log, last_index};
 use crate::data_dir::open::{State, lock_member};
 use crate::data_dir::store::{Store, remove_stores};
 use crate::data_dir::voters::{can_fork, list};
-use crate::data_dir::{DataDir, Identity, StoreOpener, placeholder};
+use crate::data_dir::{DataDir, Identity, StoreOpener, marker, placeholder};
 use crate::files::disk::unfinished_name;
 use crate::files::error::{At, fail};
 use crate::files::{Disk, Layout, Result};
@@ -21,6 +21,8 @@ pub struct Owned {
     disk: Disk,
     identity: Identity,
     is_recorded: bool,
+    /// See [`Settings::keeps_placeholder`](crate::Settings::keeps_placeholder).
+    pub(crate) keeps_placeholder: bool,
     _locks: Vec<File>,
 }
 
@@ -78,6 +80,7 @@ impl DataDir {
             disk,
             identity,
             is_recorded,
+            keeps_placeholder: false,
             _locks: locks,
         })
     }
@@ -86,15 +89,21 @@ impl DataDir {
 impl Owned {
     /// Records that the member's log exists. Later starts then reject a missing log, and that of another member.
     pub fn record_log(&mut self) -> Result<()> {
-        if !self.is_recorded {
-            placeholder::replace(&self.disk, &self.layout, Some(self.identity))?;
-            self.is_recorded = true;
+        let (disk, layout) = (&self.disk, &self.layout);
+        if self.is_recorded && layout.database().exists() == self.keeps_placeholder {
+            return Ok(());
         }
+        if self.keeps_placeholder {
+            placeholder::replace(disk, layout, Some(self.identity))?;
+        } else {
+            marker::replace_placeholder(disk, layout, self.identity)?;
+        }
+        self.is_recorded = true;
         Ok(())
     }
 }
 
-/// Rejects the log of another member than the one that the placeholder names.
+/// Rejects the log of another member than the one that the placeholder or the marker names.
 pub(crate) fn check_identity(layout: &Layout, recorded: Option<Identity>, log: Identity) -> Result<()> {
     match recorded {
         Some(recorded) if recorded != log => fail!(

@@ -51,6 +51,11 @@ impl Layout {
         self.member.join("snap/db")
     }
 
+    /// Returns the path of the directory that keeps etcd from starting without a database.
+    pub fn marker(&self) -> PathBuf {
+        self.member.join("snap/.touch")
+    }
+
     /// Returns the name under which etcd's database is kept after the import.
     pub fn imported_database(&self) -> PathBuf {
         self.member.join("snap/db.imported")

@@ -434,12 +434,15 @@ pub(crate) fn remove_empty_log(settings: &Settings, disk: &Disk, identity: Ident
     let owner = Metadata::decode(&log.recovered.metadata).map(|metadata| (metadata.member, metadata.cluster));
     if raft_engine::is_uninitialized(&log.recovered) && owner != Some((identity.member.0, identity.cluster.0))
     {
-        // The placeholder names the owner of the log, and a later start would then miss that log.
+        // The placeholder or the marker names the owner of the log, and a later start would then miss that log.
         let layout = settings.layout();
-        if let Some(file) = open_existing(&layout.database())? {
-            if !backup::is_placeholder(&file).at(&layout.database())? {
-                return Ok(());
-            }
+        let database = open_existing(&layout.database())?;
+        if let Some(file) = &database
+            && !backup::is_placeholder(file).at(&layout.database())?
+        {
+            return Ok(());
+        }
+        if database.is_some() || layout.marker().exists() {
             placeholder::replace(disk, &layout, None)?;
         }
         log.files

@@ -471,7 +471,8 @@ impl Run<'_> {
                 Some(locked) => locked,
                 None => directory::open(settings, &self.disk, open_store)?,
             };
-            let owned = locked.take_over(identity, is_forced)?;
+            let mut owned = locked.take_over(identity, is_forced)?;
+            owned.keeps_placeholder = settings.keeps_placeholder;
             if !matches!(entry, Entry::Promote) {
                 Promotion::remove(&self.disk, &settings.layout())?;
             }

@@ -231,11 +231,13 @@ async fn only_one_program_starts_on_a_directory() {
     migrate(&mut cluster, &["etcd"]).await;
     cluster.members[0].stop().await;
     set_program(&mut cluster, 0, Some(&etcd));
-    assert_does_not_start(&mut cluster.members[0], "failed to open database").await;
+    assert_does_not_start(&mut cluster.members[0], "member/snap/.touch: is a directory").await;
+    assert!(!dir.join("member/snap/db").exists());
 
     // Versions without the placeholder leave etcd's database in place. etcd then starts, and continues their log.
     for (key, goes_back) in [("beside-store/1", false), ("beside-store/2", true)] {
         fs::rename(dir.join("member/snap/db.imported"), dir.join("member/snap/db")).unwrap();
+        fs::remove_dir_all(dir.join("member/snap/.touch")).unwrap();
         set_program(&mut cluster, 0, Some(&etcd));
         cluster.members[0].start();
         put(&cluster, 0, key).await;

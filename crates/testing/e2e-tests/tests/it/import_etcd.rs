@@ -106,6 +106,7 @@ fn replace_store(data_dir: &Path, database: &Path) {
             removed.unwrap();
         }
     }
+    fs::remove_dir_all(member.join("snap/.touch")).unwrap();
     fs::copy(database, member.join("snap/db")).unwrap();
 }
 
@@ -143,9 +144,15 @@ async fn members_import_databases_of_different_ages() {
             "{}",
             member.log_tail()
         );
-        let warns = |line: &str| line.contains(r#""level":"warn""#) && line.contains("is a placeholder");
-        assert!(member.log().lines().any(warns));
         member.stop().await;
+        // A backup job for etcd must fail.
+        assert!(
+            member
+                .data_dir()
+                .join("member/snap/db")
+                .symlink_metadata()
+                .is_err()
+        );
         member.start();
     }
     cluster.wait_ready().await;

@@ -67,7 +67,7 @@ async fn the_log_of_a_restart_tells_whether_the_member_still_belongs() {
 
 /// Fault: an operator looks for a problem where there is none, and learns to ignore warnings.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_first_start_does_not_warn_about_peers_or_files() {
+async fn a_first_start_does_not_warn_about_peers() {
     let partial = Setup::default().flag("--unsafe-allow=partial-bootstrap");
     let (mut cluster, mut without_quorum) = (partial.prepare(3), Setup::default().prepare(3));
     without_quorum.members[0].start();
@@ -75,10 +75,11 @@ async fn a_first_start_does_not_warn_about_peers_or_files() {
     cluster.members[1].start();
     cluster.members[0].wait_for_log("peer is not reachable").await;
     let log = cluster.members[0].log();
-    for text in ["peer is not reachable", "member/snap/db is a placeholder"] {
-        let first = log.lines().find(|line| line.contains(text)).unwrap();
-        assert!(first.starts_with(r#"{"level":"info""#), "{first}");
-    }
+    let first = log
+        .lines()
+        .find(|line| line.contains("peer is not reachable"))
+        .unwrap();
+    assert!(first.starts_with(r#"{"level":"info""#), "{first}");
     cluster.wait_serving(0).await;
     // A member that stays away is a problem.
     let is_warning =
@@ -90,6 +91,24 @@ async fn a_first_start_does_not_warn_about_peers_or_files() {
         Ok(())
     })
     .await;
+}
+
+/// Fault: k0s adds a member again, or a backup job elsewhere copies a file without data.
+#[tokio::test(flavor = "multi_thread")]
+async fn only_k0s_gets_a_file_in_place_of_the_database() {
+    let mut cluster = Setup::default().prepare(1);
+    let database = cluster.members[0].data_dir().join("member/snap/db");
+    for (version, is_k0s) in (1..).zip([true, true, false, true]) {
+        cluster.members[0].set_env(&[("_K0S_MANAGED", if is_k0s { "yes" } else { "" })]);
+        cluster.start_all();
+        cluster.wait_ready().await;
+        let mut client = cluster.client().await;
+        client.put("key", "value", None).await.unwrap();
+        assert_eq!(client.get("key", None).await.unwrap().kvs()[0].version(), version);
+        cluster.members[0].stop().await;
+        let found = database.symlink_metadata().ok();
+        assert_eq!(found.map(|file| file.is_file()), is_k0s.then_some(true));
+    }
 }
 
 /// Fault: an installer takes a member for a new one and adds it again, or never finds it healthy.
@@ -104,7 +123,7 @@ async fn installers_find_their_files_routes_and_outputs() {
     cluster.start_all();
     cluster.wait_ready().await;
     let member = &cluster.members[0];
-    assert!(data_dir.join("member/snap/db").is_file() && data_dir.join("member/wal").is_dir());
+    assert!(data_dir.join("member/snap").is_dir() && data_dir.join("member/wal").is_dir());
     assert!(foreign.iter().all(|file| file.is_file()));
 
     for route in [

@@ -222,6 +222,9 @@ impl Operator<'_> {
             (volume.writes, volume.founding, self.checks.read_at[number]) =
                 (writes, node.founding(), applied);
         }
+        if is_new && volume.dir.join("member/snap/db").exists() {
+            return Err(format!("h{number} has a member/snap/db without its data"));
+        }
         if is_serving && !volume.has_served {
             volume.served_since = Some(self.sim.now);
             if !volume.has_joined && !volume.has_founded {

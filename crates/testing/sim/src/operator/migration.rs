@@ -3,6 +3,7 @@
 //! 1. If etcd starts, it has every write of the member. It does not start after Quorate, but does after a revert.
 //! 2. Quorate starts with every entry that etcd has written.
 //! 3. The operator's own files still exist.
+//! 4. While Quorate serves, a backup job finds no `member/snap/db` to copy.
 
 pub(super) mod etcd;
 
@@ -140,6 +141,7 @@ impl Operator<'_> {
         if self.sim.hosts[host].serving().is_some() && !self.sim.hosts[host].volume.is_damaged() {
             self.stop(host);
             if fs::rename(snap.join("db.imported"), snap.join("db")).is_ok() {
+                fs::remove_dir_all(snap.join(".touch")).map_err(text)?;
                 self.sim.hosts[host].volume.lacks_placeholder = true;
                 self.run_for(SECOND)?;
                 self.try_etcd(host)?;
@@ -189,9 +191,18 @@ impl Operator<'_> {
     pub(super) fn try_etcd(&mut self, host: usize) -> Result<(), Violation> {
         let volume = &self.sim.hosts[host].volume;
         volume.check_operators_files()?;
+        // etcd would create an empty database.
+        let has_obstacle = ["db", ".touch"]
+            .iter()
+            .any(|name| volume.dir.join("member/snap").join(name).exists());
+        if !has_obstacle && volume.dir.join("member/store").exists() {
+            return Err(format!(
+                "nothing keeps etcd from starting beside the store of h{host}"
+            ));
+        }
         let etcd = match Etcd::start(volume) {
             Ok(etcd) => etcd,
-            Err(Refusal::InvalidDatabase) => return Ok(()),
+            Err(Refusal::NotWritable | Refusal::InvalidDatabase) => return Ok(()),
             Err(Refusal::NoLog) if !volume.dir.join("member/store").exists() => return Ok(()),
             Err(_) if volume.lacks_placeholder => return Ok(()),
             Err(refusal) => return Err(format!("the directory of h{host} has no owner: {refusal:?}")),
@@ -275,7 +286,10 @@ impl Operator<'_> {
         let volume = &mut self.sim.hosts[host].volume;
         volume.lacks_placeholder = false;
         volume.check_operators_files()?;
-        if Etcd::start(volume).err() != Some(Refusal::InvalidDatabase) {
+        if !matches!(
+            Etcd::start(volume),
+            Err(Refusal::NotWritable | Refusal::InvalidDatabase)
+        ) {
             return Err(format!("etcd can open the database of h{host} after Quorate"));
         }
         match volume.etcd_log_end.take() {

@@ -2,17 +2,25 @@
 
 use sim::{Loss, Plot, crash_after_each_step, run_seed};
 
-/// Checks that a procedure survives a crash after each of its steps.
-fn crash_throughout(action: &'static str, steps_min: u64) {
+/// Runs a procedure with a crash after each of its steps, and returns their number.
+fn crash_after_each(action: &'static str) -> Result<u64, String> {
     const LOSSES: [Loss; 4] = [Loss::AllButLast, Loss::All, Loss::Nothing, Loss::Half];
     let steps_of = |seed| {
         crash_after_each_step(seed, Plot::Operator(Some(action)), |step| {
             LOSSES[step as usize % 4]
         })
-        .unwrap_or_else(|failure| panic!("{failure}"))
+        .map_err(|failure| failure.to_string())
     };
     // The cluster of a seed can refuse the action, for example because its members have just restarted.
-    let steps = (0..5).map(steps_of).find(|steps| *steps > 0).unwrap_or(0);
+    (0..5)
+        .map(steps_of)
+        .find(|steps| *steps != Ok(0))
+        .unwrap_or(Ok(0))
+}
+
+/// Checks that a procedure survives a crash after each of its steps.
+fn crash_throughout(action: &'static str, steps_min: u64) {
+    let steps = crash_after_each(action).unwrap_or_else(|failure| panic!("{failure}"));
     assert!(steps >= steps_min, "{action} has only {steps} steps");
 }
 
@@ -85,12 +93,6 @@ fn count_in(action: &'static str, counter: &str) -> Result<u64, String> {
     reports.map(|report| Ok(report?.totals[counter])).sum()
 }
 
-/// Returns whether an action fails with a crash after any of its steps.
-#[cfg(feature = "bugs")]
-fn fails_after_a_crash(action: &'static str) -> bool {
-    (0..5).any(|seed| crash_after_each_step(seed, Plot::Operator(Some(action)), |_| Loss::Nothing).is_err())
-}
-
 full_tests! {
     a_forgotten_flag_forces_once => assert!(count_in("forget the flag to force", "forgotten flags").unwrap() >= 4),
     a_forgotten_flag_completes_its_force => crash_throughout("forget the flag to force", 10),
@@ -98,7 +100,7 @@ full_tests! {
 
 seeded_bugs::test_detection!(misread_force_flags_are_detected, startup::ForceFlagBug, || {
     count_in("forget the flag to force", "forgotten flags").is_err()
-        || fails_after_a_crash("forget the flag to force")
+        || crash_after_each("forget the flag to force").is_err()
 });
 
 /// Returns the lowest number of runs that have reached the check of one of these actions.
@@ -118,3 +120,7 @@ seeded_bugs::test_detection!(
     startup::InitialMembersBug,
     || { start_with_other_lists().is_err() }
 );
+
+seeded_bugs::test_detection!(faulty_markers_are_detected, startup::data_dir::MarkerBug, || {
+    crash_after_each("go back to etcd and forth").is_err()
+});

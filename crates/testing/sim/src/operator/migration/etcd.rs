@@ -59,6 +59,8 @@ struct Snapshot {
 /// Reason why etcd does not start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {
+    /// It cannot write the file with which it tests `member/snap`.
+    NotWritable,
     InvalidDatabase,
     NoLog,
     CorruptLog,
@@ -95,6 +97,9 @@ impl Etcd {
             snap: volume.dir.join("member/snap"),
             ..Etcd::default()
         };
+        if etcd.snap.join(".touch").is_dir() {
+            return Err(Refusal::NotWritable);
+        }
         let path = etcd.snap.join("db");
         let mut database = read_database(&path).map_err(|_| Refusal::InvalidDatabase)?;
         let files = fs::read_dir(&volume.wal).into_iter().flatten().flatten();
