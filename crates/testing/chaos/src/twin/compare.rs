@@ -1,6 +1,6 @@
 //! The oracle: compares two outcomes of one schedule. It knows none of the rules of any server.
 
-use super::outcome::{ClusterOutcome, Outcome, Remedy, Session};
+use super::outcome::{ClusterOutcome, Outcome, Remedy, Session, UnsafeStart};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, clap::ValueEnum)]
 pub enum Kind {
@@ -14,11 +14,13 @@ pub enum Kind {
     FalseVerdict,
 }
 
-/// The harm at a twin that allows this build to be worse. `docs/compatibility.md` lists the cases.
+/// The harm or the risk at a twin that allows this build to be worse. `docs/compatibility.md` lists the cases.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Exception {
     TwinForked,
     TwinLostWrites,
+    /// It excuses an outage, but no harm to the data.
+    UnsafeStart(UnsafeStart),
 }
 
 /// One respect in which an outcome is worse than that of a twin.
@@ -87,6 +89,9 @@ impl Comparison<'_> {
     fn add(&mut self, kind: Kind, subject: &str, detail: String) -> &mut Difference {
         let forked = self.twin.is_forked.then_some(Exception::TwinForked);
         let exception = forked.or((self.twin.lost_writes > 0).then_some(Exception::TwinLostWrites));
+        let is_outage = !matches!(kind, Kind::LostWrites | Kind::Fork);
+        let unsafe_start = self.twin.unsafe_start.filter(|_| is_outage);
+        let exception = exception.or(unsafe_start.map(Exception::UnsafeStart));
         let subject = format!("{subject} of {}", self.name);
         self.found.push(Difference {
             kind,
@@ -250,6 +255,15 @@ mod tests {
             assert_eq!(counted(&flawed, &flawless), [kind]);
             assert!(worse(&flawless, &flawed).is_empty() && worse(&flawed, &flawed).is_empty());
         }
+    }
+
+    #[test]
+    fn an_unsafe_start_excuses_only_an_outage_of_members_that_were_started() {
+        let twin = outcome(|cluster| cluster.unsafe_start = Some(UnsafeStart::PartialBootstrap));
+        assert_eq!(counted(&stopped(0), &twin), []);
+        assert_eq!(counted(&stopped(1), &twin), [Kind::ServingMembers]);
+        let harmed = outcome(|cluster| (cluster.lost_writes, cluster.is_forked) = (1, true));
+        assert_eq!(counted(&harmed, &twin), [Kind::LostWrites, Kind::Fork]);
     }
 
     #[test]

@@ -25,11 +25,24 @@ pub struct ClusterOutcome {
     pub has_lost_first_write: bool,
     /// The operator has started one of its members with `--force-new-cluster`.
     pub was_forced: bool,
+    /// The first start that Quorate does not follow on purpose.
+    pub unsafe_start: Option<UnsafeStart>,
     /// A verdict of a member about this cluster that its clients contradict.
     pub false_verdict: Option<String>,
     /// The error of each command of the operator, by the number of its step.
     pub commands: BTreeMap<usize, Option<String>>,
     pub clients: BTreeMap<String, ClientOutcome>,
+}
+
+/// A start after which etcd may serve something else in place of its cluster's data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum UnsafeStart {
+    /// Two starts in a row have had `--force-new-cluster`.
+    RepeatedForce,
+    /// Only a majority of a new cluster's members was there.
+    PartialBootstrap,
+    /// A member that was bootstrapped alone has got a list with other members.
+    LoneMemberListsOthers,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

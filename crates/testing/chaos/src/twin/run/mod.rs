@@ -9,6 +9,7 @@ mod protocol;
 mod remedies;
 mod site;
 mod stalls;
+mod starts;
 
 use super::outcome::Outcome;
 use super::schedule::Schedule;

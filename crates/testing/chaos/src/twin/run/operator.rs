@@ -12,7 +12,7 @@ use futures::{StreamExt, TryStreamExt};
 use rustix::process::Signal;
 use std::process::Command;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// Time for a command, or for a member to serve. etcd refuses changes of members for five seconds after a start.
 pub const PATIENCE_SECONDS: u64 = 12;
@@ -32,6 +32,21 @@ pub async fn perform(site: &mut Site, step: &Step) -> anyhow::Result<()> {
     result.inspect_err(|error| println!("{:19}failed: {error}", ""))
 }
 
+/// Tells `site.starts` of a step other than a start.
+fn note(site: &mut Site, machine: usize, action: &Action) {
+    match action {
+        Action::Wipe => site.starts.on_new_files(machine, None),
+        Action::CopyIn { from } => site.starts.on_new_files(machine, Some(*from)),
+        Action::Member { .. } => site.starts.on_member_change(machine),
+        Action::Await => site.note_await(machine),
+        Action::Stall {
+            what: Stall::Disk | Stall::AllLinks | Stall::PeerPort,
+            seconds,
+        } => site.machines[machine].stalled_until = Some(Instant::now() + Duration::from_secs(*seconds)),
+        _ => {}
+    }
+}
+
 async fn act(site: &mut Site, machine: usize, action: &Action) -> anyhow::Result<()> {
     let snapshot = format!("{ROOT}/disks/snapshot.db");
     let restore = format!(
@@ -42,6 +57,7 @@ async fn act(site: &mut Site, machine: usize, action: &Action) -> anyhow::Result
         // etcd would continue on its deleted files, and no client would see the loss before its next start.
         site.end_process(machine, Signal::KILL).await;
     }
+    note(site, machine, action);
     match action {
         Action::Configure(settings) => site.machines[machine].settings = Some(settings.clone()),
         Action::SetAddress(address) => site.machines[machine].address = *address,

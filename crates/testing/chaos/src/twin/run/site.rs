@@ -2,7 +2,8 @@
 
 use super::clients::{Acknowledged, Application};
 use super::protocol::{self, Connection, Protocol, within};
-use crate::twin::outcome::{ClusterOutcome, Outcome};
+use super::starts::Starts;
+use crate::twin::outcome::{ClusterOutcome, Outcome, UnsafeStart};
 use crate::twin::schedule::guests::{GUEST, Visit};
 use crate::twin::schedule::step::{Action, ClusterName, MACHINES, Settings};
 use crate::twin::schedule::{Platform, Schedule};
@@ -34,6 +35,8 @@ pub struct Machine {
     pub address: usize,
     pub settings: Option<Settings>,
     pub service: Option<Service>,
+    /// The end of the last stall that has cut it off from all other machines, or has blocked its disk.
+    pub stalled_until: Option<Instant>,
 }
 
 /// A server that the operator has started and not stopped. It may have ended by itself.
@@ -58,6 +61,7 @@ pub struct Site {
     pub applications: Vec<RunningApplication>,
     pub acknowledged: Rc<Acknowledged>,
     pub stalls: Vec<JoinHandle<()>>,
+    pub starts: Starts,
     /// The number of the current step.
     pub step: usize,
     pub outcome: Outcome,
@@ -85,11 +89,13 @@ impl Site {
                     address,
                     settings: None,
                     service: None,
+                    stalled_until: None,
                 })
                 .collect(),
             applications: Vec::new(),
             acknowledged: Rc::default(),
             stalls: Vec::new(),
+            starts: Starts::default(),
             step: 0,
             outcome: Outcome::default(),
         })
@@ -181,6 +187,27 @@ impl Site {
         (self.platform.uses_fjall && !self.programs.is_etcd).then_some("--storage-backend=fjall")
     }
 
+    fn note_unsafe_start(&mut self, cluster: ClusterName, found: Option<UnsafeStart>) {
+        if let Some(found) = found {
+            self.outcome_of(cluster).unsafe_start.get_or_insert(found);
+        }
+    }
+
+    /// Notes which initial members are there when the operator first waits for a new cluster.
+    pub fn note_await(&mut self, machine: usize) {
+        let is_stalled = |machine: &&Machine| machine.stalled_until.is_some_and(|end| Instant::now() < end);
+        let stalled = self
+            .machines
+            .iter()
+            .filter(is_stalled)
+            .map(|machine| machine.address)
+            .collect();
+        if let Some(settings) = self.machines[machine].settings.clone() {
+            let found = self.starts.on_await(&settings, &stalled);
+            self.note_unsafe_start(settings.cluster, found);
+        }
+    }
+
     /// Starts the server unless it runs, as a service manager does.
     pub async fn start(&mut self, machine: usize, how: &Action) -> anyhow::Result<()> {
         if self.is_running(machine) {
@@ -189,6 +216,9 @@ impl Site {
         self.stop(machine, Signal::KILL).await;
         let settings = self.machines[machine].settings.clone().context("no settings")?;
         let (address, host, cluster) = (self.address(machine), self.host(machine), settings.cluster);
+        let is_empty = !PathBuf::from(path(machine, "data/member/wal")).exists();
+        let found = self.starts.on_start((machine, address), &settings, how, is_empty);
+        self.note_unsafe_start(cluster, found);
         let mut command = self.command(machine, self.platform.user);
         let is_etcd = match &self.visit {
             Some(visit) => super::guests::add_program(&mut command, &self.programs, visit, machine)?,
