@@ -99,6 +99,7 @@ fn example(flag: &Flag) -> (String, &'static [(&'static str, &'static str)]) {
         "listen-client-urls" => ("http://127.0.0.1:7", &[("advertise-client-urls", "http://a:1")]),
         "initial-cluster" => ("default=http://a:7", &[]),
         "election-timeout" => ("7000", &[]),
+        "unsafe-allow" => ("keep-revision", &[]),
         "discovery-srv-name" => ("x", &[("discovery-srv", "example.com")]),
         "discovery-user" => ("a:b", registry),
         "discovery-password" => (
