@@ -74,7 +74,7 @@ mod tests {
 
     /// Fault: a page or a heading is gone, but an installed program, alert or chart still sends operators to it.
     #[test]
-    fn the_links_of_all_releases_still_work() {
+    fn the_links_of_released_programs_still_work() {
         let links = include_str!("../released-links.txt").lines();
         let broken: Vec<&str> = links
             .filter(|link| !link.starts_with('#') && !leads_somewhere(link))

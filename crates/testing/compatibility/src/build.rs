@@ -6,6 +6,9 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+/// Lets a restore keep the recorded revision, so that the whole content can be compared. 0.6 and earlier ignore the variable.
+pub(crate) const KEEP_REVISION: (&str, &str) = ("QUORATE_UNSAFE_ALLOW", "keep-revision");
+
 /// Paths of `quorate`, `quoratectl` and `quorateutl`.
 #[derive(Clone, Debug)]
 pub struct Build {
@@ -61,6 +64,7 @@ impl Build {
         let output = Command::new(path)
             .args(args)
             .env_clear()
+            .envs([KEEP_REVISION])
             .stdin(Stdio::null())
             .output();
         let output = output.with_context(|| format!("cannot run {}", path.display()))?;

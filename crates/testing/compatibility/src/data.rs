@@ -6,6 +6,7 @@
 mod content;
 mod sample;
 
+use crate::build::KEEP_REVISION;
 use crate::{Build, TIMEOUT, archive};
 use anyhow::{Context, Result, bail, ensure};
 use e2e_tests::{Cluster, Member, Setup, eventually};
@@ -165,6 +166,7 @@ fn install(build: &Build, cluster: &mut Cluster, name: &str) -> Result<bool> {
         }
         _ => bail!("unknown kind of data"),
     };
+    member.set_env(&[KEEP_REVISION]);
     Ok(false)
 }
 

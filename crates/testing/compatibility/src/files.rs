@@ -1,17 +1,23 @@
-//! The files of a release that hold no replicated data: a member's authors, exports, and the folder of a production setup.
+//! What a release stores besides keys, leases and users: authors, tokens, compaction records, exports and setup folders.
 
 pub mod authors;
+pub mod compactions;
 pub mod exports;
 pub mod setup;
+pub mod tokens;
 
 use crate::Build;
 use anyhow::Result;
 use std::path::Path;
 
-/// Writes all of these files into `dir`, and has the release read them. Needs version 0.5 or later.
+/// Writes all of these files into `dir`, and has the release read them. Needs version 0.6 or later.
 pub async fn record(build: &Build, dir: &Path) -> Result<()> {
     authors::record(build, dir).await?;
     authors::check(build, &dir.join(authors::FILE)).await?;
+    compactions::record(build, dir).await?;
+    compactions::check(build, &dir.join(compactions::FILE)).await?;
+    tokens::record(build, dir).await?;
+    tokens::check(build, &dir.join(tokens::FILE)).await?;
     exports::record(build, dir).await?;
     for file in exports::FILES {
         exports::check(build, &dir.join(file)).await?;

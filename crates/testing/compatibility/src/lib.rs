@@ -3,12 +3,12 @@
 //! - [`surface`]: flags, YAML keys, commands, routes, metrics and the items of `proto/`.
 //! - [`json`]: the output of the tools for scripts.
 //! - [`data`]: data directories, snapshots and backups.
-//! - [`files`]: authors, exports and the folder of a production setup.
+//! - [`files`]: authors, tokens, compaction records, exports and the folder of a production setup.
 //! - [`meaning`]: the effect of the same settings, certificates and requests.
 //! - [`rolling`]: clusters whose members run two versions.
 //!
-//! `releases/` has a directory for each release, with its surface and its data. All checks use only the programs of a
-//! [`Build`], so the same code records an old release and tests a new one.
+//! `releases/` has a directory for each release, with its data. Those from 0.6 on also have their interfaces. All checks use
+//! only the programs of a [`Build`], so the same code records an old release and tests a new one.
 
 mod archive;
 mod build;

@@ -23,10 +23,7 @@ pub type Surface = BTreeSet<String>;
 pub async fn record(build: &Build, source: &Path) -> Result<Surface> {
     let flags = literals_of(source, &["server", "app/config", "app/proxies"])?;
     let mut items = command_line::candidates(build, &flags)?;
-    let paths = literals_of(
-        source,
-        &["gateway", "peer", "frontend/gateway", "cluster/peer", "base/api"],
-    )?;
+    let paths = literals_of(source, &["frontend/gateway", "cluster/peer", "base/api"])?;
     items.extend(http::route_candidates(&paths));
     let rejected = missing(build, source, &items).await?;
     items.retain(|item| !rejected.contains(item));

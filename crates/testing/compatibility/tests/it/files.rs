@@ -1,15 +1,66 @@
-//! The authors, exports and setup folders of each release still work.
+//! The authors, tokens, compaction records, exports and setup folders of each release still work.
 
-use compatibility::files::{authors, exports, setup};
+use compatibility::files::{authors, compactions, exports, setup, tokens};
 use compatibility::{Build, recorded};
 use std::path::PathBuf;
 use std::process::Command;
 
 fn files(name: &str) -> Vec<PathBuf> {
     let files = recorded(name);
-    let oldest = compatibility::releases_dir().join("e0a25490").join(name);
-    assert!(files.contains(&oldest), "{files:?}");
+    let is_new = [compactions::FILE, tokens::FILE].contains(&name);
+    for release in &["e0a25490", "8b7e0fdd"][usize::from(is_new)..] {
+        let file = compatibility::releases_dir().join(release).join(name);
+        assert!(files.contains(&file), "{files:?}");
+    }
     files
+}
+
+/// Returns a directory with the files of a record, after a shell command has changed the unpacked archive.
+fn damaged(name: &str, command: &str) -> tempfile::TempDir {
+    let (dir, stem) = (tempfile::tempdir().unwrap(), name.trim_end_matches(".tar.gz"));
+    let script =
+        format!(r#"cp "${{0%.tar.gz}}".* . && tar xzf {name} && {command} && tar czf {name} {stem}"#);
+    let mut shell = Command::new("sh");
+    let status = shell
+        .args(["-c", &script])
+        .arg(&files(name)[0])
+        .current_dir(&dir)
+        .status();
+    assert!(status.unwrap().success());
+    dir
+}
+
+#[tokio::test]
+async fn clients_stay_logged_in() {
+    for file in files(tokens::FILE) {
+        tokens::check(&Build::current(), &file).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn members_remember_their_compactions() {
+    for file in files(compactions::FILE) {
+        compactions::check(&Build::current(), &file).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_lost_token_file_is_noticed() {
+    let dir = damaged(tokens::FILE, "rm tokens/member/tokens");
+    let checked = tokens::check(&Build::current(), &dir.path().join(tokens::FILE)).await;
+    let error = checked.unwrap_err().to_string();
+    assert!(error.contains("the valid token"), "{error}");
+}
+
+#[tokio::test]
+async fn unreadable_ages_are_noticed() {
+    let dir = damaged(
+        compactions::FILE,
+        "echo >>compactions/rocksdb/member/history-ages",
+    );
+    let checked = compactions::check(&Build::current(), &dir.path().join(compactions::FILE)).await;
+    let error = checked.unwrap_err().to_string();
+    assert!(error.contains("the ages of the history are lost"), "{error}");
 }
 
 #[tokio::test]
@@ -35,12 +86,7 @@ async fn setup_folders_can_be_used_and_extended() {
 
 #[tokio::test]
 async fn a_lost_author_file_is_noticed() {
-    let dir = tempfile::tempdir().unwrap();
-    let repack = "tar xzf \"$0\" && rm authors/member/authors && tar czf authors.tar.gz authors";
-    let mut shell = Command::new("sh");
-    shell.args(["-c", &format!("{repack} && cp \"${{0%.tar.gz}}.json\" .")]);
-    let status = shell.arg(&files(authors::FILE)[0]).current_dir(&dir).status();
-    assert!(status.unwrap().success());
+    let dir = damaged(authors::FILE, "rm authors/member/authors");
     let checked = authors::check(&Build::current(), &dir.path().join(authors::FILE)).await;
     let error = checked.unwrap_err().to_string();
     assert!(error.contains("the authors are unknown"), "{error}");

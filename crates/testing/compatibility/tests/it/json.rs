@@ -1,4 +1,4 @@
-//! No value in the JSON output of a release disappears, or changes its type.
+//! No value in the JSON output of a release since 0.6 disappears, or changes its type.
 
 use compatibility::json::{self, Items};
 use compatibility::{Build, recorded};

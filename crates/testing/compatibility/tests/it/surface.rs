@@ -1,4 +1,4 @@
-//! No flag, YAML key, command, route, metric or item of proto/ of a release disappears.
+//! No flag, YAML key, command, route, metric or item of proto/ of a release since 0.6 disappears.
 
 use compatibility::surface::{self, Surface};
 use compatibility::{Build, recorded};
@@ -33,7 +33,10 @@ const INVENTED: &[&str] = &[
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_of_a_release_disappears() {
     let files = recorded(surface::FILE);
-    assert!(files.len() >= 2, "{files:?}");
+    assert!(
+        files.iter().any(|file| file.ends_with("8b7e0fdd/surface.txt")),
+        "{files:?}"
+    );
     let invented: Surface = INVENTED.iter().map(|item| (*item).to_owned()).collect();
     let mut items = invented.clone();
     for file in files {
