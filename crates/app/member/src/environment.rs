@@ -258,6 +258,9 @@ impl Environment for Process<'_> {
 /// Checks that this server may join the cluster of the member at `url`.
 async fn check_version(url: &str, connector: &dyn Connector) -> anyhow::Result<()> {
     let versions = peer::version_of(connector, url).await?;
+    if let Some(outdated) = versions.outdated() {
+        bail!("cannot join the member at {url}: {outdated}");
+    }
     let ours: Version = ETCD_VERSION.parse()?;
     // An undecided cluster version is compatible with every server.
     let Ok(cluster) = versions.cluster.parse::<Version>() else {

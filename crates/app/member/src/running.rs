@@ -2,7 +2,7 @@
 
 use crate::cluster::peer_bridge::{PeerRequestHandler, StatusBridge};
 use crate::cluster::replacement::JoinHandler;
-use crate::cluster::{inherited_quota, mixed_cluster};
+use crate::cluster::{inherited_quota, mixed_cluster, outdated};
 use crate::data::continuous_backup::{ContinuousBackup, RunningBackup};
 use crate::data::etcd_database::Converter;
 use crate::data::repairs::{self, Corrupt};
@@ -251,6 +251,7 @@ impl Running {
             biased;
             ended = &mut ended => return ended,
             error = &mut unsupported => return Err(error),
+            error = outdated::prevent_quorum(&node, &peers) => return Err(error),
             () = host.process.stopped_early() => return Ok(None),
             ready = self.become_ready(config, host.stops_abruptly) => ready?,
         }

@@ -8,8 +8,8 @@
 //!
 //! # The protocol
 //!
-//! Members running different releases can form one cluster, so nothing is ever removed from the protocol, and callers must
-//! cope with a peer that lacks a path (404), a method (`UNIMPLEMENTED`) or a field.
+//! A member works with peers that run 0.6 or later, and refuses older ones (`release.rs`). Whatever 0.6 uses must therefore
+//! stay, and the caller of anything newer must cope with a peer that lacks a path (404), a method (`UNIMPLEMENTED`) or a field.
 //!
 //! A single listener serves gRPC, HTTP/1 and etcd's own protocol. The gRPC methods and their checksums are defined in
 //! `proto/peer.proto`. Besides the `Peer` service, they include:
@@ -65,6 +65,7 @@ mod identity;
 mod metrics;
 mod net;
 mod peers;
+mod release;
 mod server;
 mod shared;
 mod snapshot;
@@ -86,6 +87,7 @@ pub use http::{ClusterMembers, members_from_json, members_of, members_to_json, v
 pub use identity::Identity;
 pub use net::{BoxIo, Connector, IncomingConnection, Io, Plain, accept_tcp, connect_tcp, unix_path};
 pub use peers::{Options, Peers};
+pub use release::Outdated;
 pub use server::connection_handle::ConnectionHandle;
 pub use snapshot::fetch::{FetchError, fetch_store, fetch_store_on};
 

@@ -7,7 +7,7 @@ use crate::server::service::Service;
 use crate::shared::Shared;
 use crate::snapshot::receive::Receiver;
 use crate::snapshot::send::send;
-use crate::{Connector, EtcdProtocol, Founding, Identity, Inbox, IncomingConnection, Requests};
+use crate::{Connector, EtcdProtocol, Founding, Identity, Inbox, IncomingConnection, Outdated, Requests};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use model::MemberId;
@@ -139,6 +139,11 @@ impl Peers {
     /// Returns how long the member has been connected, or `None` if it is not.
     pub fn connected_for(&self, id: MemberId) -> Option<Duration> {
         self.shared.peer(id)?.connected_for()
+    }
+
+    /// Returns the release of a member that this one refuses.
+    pub fn outdated(&self, id: MemberId) -> Option<Outdated> {
+        self.shared.peer(id)?.outdated()
     }
 
     /// Completes when [`Peers::connected_for`] has no result.

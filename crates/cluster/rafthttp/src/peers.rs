@@ -132,6 +132,11 @@ impl Peers {
         }
     }
 
+    /// Returns the release of a member that runs too old a version of Quorate.
+    pub fn outdated(&self, id: MemberId) -> Option<peer::Outdated> {
+        self.quorate.outdated(id)
+    }
+
     /// Subscribes to new connections to members that run Quorate.
     pub fn connections(&self) -> tokio::sync::watch::Receiver<()> {
         self.quorate.connections()

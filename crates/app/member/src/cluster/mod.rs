@@ -6,6 +6,7 @@ pub(crate) mod founders;
 pub(crate) mod inherited_quota;
 pub(crate) mod key_limit;
 pub(crate) mod mixed_cluster;
+pub(crate) mod outdated;
 pub(crate) mod peer_bridge;
 pub(crate) mod peer_urls;
 pub(crate) mod preflight;

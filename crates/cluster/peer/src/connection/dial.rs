@@ -6,6 +6,7 @@ use super::{BATCH_TIMEOUT, batch, connect, direct};
 use crate::BoxIo;
 use crate::identity::{CLUSTER_MISMATCH, REMOVED};
 use crate::metrics::ReceiveMetrics;
+use crate::release::Release;
 use crate::shared::Shared;
 use api::quorate::peer::peer_client::PeerClient;
 use api::quorate::peer::{ProbeRequest, RaftBatch};
@@ -31,7 +32,7 @@ const BACKOFF_MAX: Duration = Duration::from_millis(500);
 const STABLE_AFTER: Duration = Duration::from_secs(1);
 /// Members start one after the other, so the first attempts to connect fail without a fault.
 const START_TIME: Duration = Duration::from_secs(10);
-/// Pause after the peer rejected this member, which does not change within seconds.
+/// Pause after one of the two members rejected the other, which does not change within seconds.
 const REJECTED_PAUSE: Duration = Duration::from_secs(5);
 const NO_RESPONSE: &str = "timed out connecting to peer";
 /// Members known only from their own announcement: more than a cluster has.
@@ -82,6 +83,7 @@ async fn run(peer: Arc<PeerConnection>, shared: Arc<Shared>) {
     for attempt in 0.. {
         let (url, version) = peer.target(attempt);
         let Some(url) = url else {
+            peer.release.send_replace(Release::Accepted);
             peer.retry.notified().await;
             continue;
         };
@@ -152,6 +154,7 @@ async fn run_stream(
     let (channel, mut response, direct) = match opened {
         Ok(Ok(opened)) => opened,
         Ok(Err(OpenError::Rejected(status))) => return on_rejection(peer, shared, url, &status),
+        Ok(Err(OpenError::Outdated)) => return StreamEnd::Rejected,
         Ok(Err(OpenError::Unreachable(reason))) => {
             peer.log_unreachable(url, &reason, Instant::now() < started_by);
             return StreamEnd::Unreachable;
@@ -267,6 +270,7 @@ struct DirectSockets {
 enum OpenError {
     Unreachable(String),
     Rejected(Status),
+    Outdated,
 }
 
 /// Connects and opens the stream of raft messages. Returns once the peer has accepted this member.
@@ -277,7 +281,11 @@ async fn open(
 ) -> Result<(Channel, Streaming<RaftBatch>, DirectSockets), OpenError> {
     let direct = || upgrade::attempt(shared, peer.id, url);
     let channel = connect(&shared.connector, url, shared.connect_timeout);
-    let (channel, first, second) = tokio::join!(channel, direct(), direct());
+    let release = crate::release::check(peer, shared, url);
+    let (channel, first, second, ()) = tokio::join!(channel, direct(), direct(), release);
+    if peer.outdated().is_some() {
+        return Err(OpenError::Outdated);
+    }
     let (fallback, fallback_end) = oneshot::channel();
     let mut sockets = [first, second].into_iter().flatten();
     let direct = DirectSockets {

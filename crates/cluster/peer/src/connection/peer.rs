@@ -3,12 +3,13 @@
 use super::direct::send::Lane;
 use super::routes::Routes;
 use crate::metrics::PeerMetrics;
+use crate::release::{Outdated, Release};
 use bytes::Bytes;
 use model::MemberId;
 use parking_lot::Mutex;
 use raft_engine::PeerMessage;
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use tonic::transport::Channel;
@@ -25,6 +26,7 @@ pub(crate) struct PeerConnection {
     /// Ends the backoff: the URLs changed, or the peer is probably reachable again.
     pub(super) retry: Notify,
     pub(crate) routes: Routes,
+    pub(crate) release: watch::Sender<Release>,
     pub(super) task: Mutex<Option<AbortHandle>>,
     /// Task that sends a snapshot to the member.
     pub(crate) snapshot: Mutex<Option<AbortHandle>>,
@@ -61,6 +63,7 @@ impl PeerConnection {
             }),
             retry: Notify::new(),
             routes: Routes::default(),
+            release: watch::Sender::default(),
             task: Mutex::new(None),
             snapshot: Mutex::new(None),
         }
@@ -93,6 +96,14 @@ impl PeerConnection {
     pub(crate) fn retry_now(&self) {
         if self.state.lock().connection.is_none() {
             self.retry.notify_one();
+        }
+    }
+
+    /// Returns the member's release if it was too old at the last attempt to connect.
+    pub(crate) fn outdated(&self) -> Option<Outdated> {
+        match &*self.release.borrow() {
+            Release::Outdated(outdated) => Some(outdated.clone()),
+            Release::NotAsked | Release::Accepted => None,
         }
     }
 

@@ -6,6 +6,7 @@
 
 use super::batch;
 use super::peer::PeerConnection;
+use crate::release::Release;
 use api::quorate::peer::RaftBatch;
 use bytes::Bytes;
 use futures::StreamExt;
@@ -67,7 +68,9 @@ impl ReverseStream {
     async fn messages(&self) -> Vec<Bytes> {
         let mut connected = self.peer.routes.connected.subscribe();
         let mut newest_stream = self.peer.routes.newest_stream.subscribe();
-        // The senders of both channels live in `self.peer`, so that waiting cannot fail.
+        let mut release = self.peer.release.subscribe();
+        // The senders of all channels live in `self.peer`, so that waiting cannot fail.
+        let _ = release.wait_for(|release| *release == Release::Accepted).await;
         while *newest_stream.borrow_and_update() == self.number {
             let _ = connected.wait_for(|connected| !connected).await;
             tokio::select! {

@@ -44,13 +44,20 @@ impl Service {
             tracing::warn!(peer = %sender.member, "rejected request from removed member");
             return Err(Status::failed_precondition(REMOVED));
         }
+        if let Some(peer) = self.shared.peer(sender.member)
+            && let Some(outdated) = peer.outdated()
+        {
+            // It may have been upgraded since this member asked.
+            peer.retry_now();
+            return Err(Status::failed_precondition(outdated.to_string()));
+        }
         if let Some(connection) = request.extensions().get::<ConnectionHandle>() {
             connection.set_authenticated();
         }
         Ok(sender)
     }
 
-    /// Steps batches into raft unless the sender was removed meanwhile.
+    /// Steps batches into raft unless the sender was removed meanwhile, or has turned out to be outdated.
     pub(crate) fn step(
         &self,
         sender: &Sender,
@@ -58,6 +65,9 @@ impl Service {
     ) -> Result<(), Status> {
         if self.requests.is_removed(sender.member) {
             return Err(Status::failed_precondition(REMOVED));
+        }
+        if let Some(outdated) = self.shared.peer(sender.member).and_then(|peer| peer.outdated()) {
+            return Err(Status::failed_precondition(outdated.to_string()));
         }
         self.shared.step(sender.member, batches)
     }

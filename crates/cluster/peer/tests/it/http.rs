@@ -28,7 +28,7 @@ async fn etcd_http_endpoints_share_the_port_with_grpc() {
         r#"[{"id":10276657743932975437,"peerURLs":["http://a:2380"],"name":"a","clientURLs":["http://a:2379"]},"#,
         r#"{"id":2,"peerURLs":["http://b:2380"],"isLearner":true}]"#
     );
-    let version = r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0","quorate":"0.1.0"}"#;
+    let version = r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0","quorate":"0.6.0"}"#;
     for (path, body) in [
         ("/version", version),
         ("/members", members),
@@ -69,7 +69,7 @@ async fn members_and_versions_are_fetched_by_url() {
     assert_eq!(ids, [(0x8e9e_05c5_2164_694d, false), (2, true)]);
     assert_eq!(
         version_of(&Plain, &a.url).await.expect("version").quorate,
-        "0.1.0"
+        "0.6.0"
     );
     for url in [
         "http://127.0.0.1:1",

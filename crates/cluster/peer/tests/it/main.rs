@@ -5,6 +5,7 @@ mod http;
 mod liveness;
 mod messages;
 mod rejections;
+mod releases;
 mod requests;
 mod silence;
 mod snapshots;

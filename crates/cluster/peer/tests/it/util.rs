@@ -128,6 +128,8 @@ impl Inbox for FakeRaft {
 pub struct FakeRequests {
     pub removed: Mutex<HashSet<MemberId>>,
     pub unhealthy: AtomicBool,
+    /// The version of Quorate, if it is not 0.6.0.
+    pub release: Mutex<Option<&'static str>>,
     /// The store for the next repair.
     pub store: Mutex<Option<peer::Checkpoint>>,
 }
@@ -198,7 +200,7 @@ impl Requests for FakeRequests {
             server: "3.7.1".to_owned(),
             cluster: "3.7.0".to_owned(),
             storage: "3.7.0".to_owned(),
-            quorate: "0.1.0".to_owned(),
+            quorate: self.release.lock().expect("lock").unwrap_or("0.6.0").to_owned(),
         }
     }
 

@@ -208,7 +208,7 @@ impl Requests for FakeRequests {
             server: "3.7.1".to_owned(),
             cluster: "3.7.0".to_owned(),
             storage: "3.7.0".to_owned(),
-            quorate: if is_quorate { "0.1.0" } else { "" }.to_owned(),
+            quorate: if is_quorate { "0.6.0" } else { "" }.to_owned(),
         }
     }
 

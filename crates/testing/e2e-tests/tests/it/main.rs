@@ -64,6 +64,7 @@ mod mixed_cluster;
 mod mixed_faults;
 mod monitoring;
 mod network;
+mod outdated_peers;
 mod permissions;
 mod proxy;
 mod quorum_loss;
