@@ -2,7 +2,7 @@
 # To check the file without starting a member, run: quorate check --config-file node.yaml
 #
 # Quorate uses the same keys as etcd, so existing etcd files work. An unknown key causes a warning, or an error if it looks
-# like a security setting. When you use a configuration file, other flags and ETCD_* variables are ignored.
+# like a setting for security, a directory, the membership or the backup. The file overrides flags and ETCD_* variables.
 #
 # Write durations as 300ms, 10s or 1h30m. A bare number means nanoseconds, as in etcd.
 # Write sizes as 1048576, 8GiB, 8Gi or 1.5GB.

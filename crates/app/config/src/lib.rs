@@ -9,6 +9,7 @@ mod config;
 mod config_file;
 mod default_host;
 pub mod flag;
+mod ignored;
 mod readings;
 #[cfg(test)]
 mod reference;
@@ -18,6 +19,7 @@ pub mod settings;
 mod settings_page;
 pub mod sources;
 pub mod value;
+mod volumes;
 
 pub use cli::{arguments, command_line, commands, suggest};
 pub use config::{AutoCompaction, Backup, Config, Engine, Storage};

@@ -113,7 +113,7 @@ mod tests {
         for variable in [
             ("ETCD_max_txn_ops", "7"),
             ("ETCD_max_txn_ops", "many"),
-            ("ETCD_force_new_cluster", "true"),
+            ("ETCD_force_new_cluster", "false"),
             ("ETCD_election_timeout", "1"),
             ("ETCD_name", "b"),
         ] {

@@ -3,6 +3,7 @@
 use crate::cli::arguments::{self, Syntax};
 use crate::config_file;
 use crate::flag::{self, Flag, Kind, Values, obsolete};
+use crate::ignored::{Ignored, Source};
 use crate::sections::audit_settings::RuleSettings;
 use crate::sections::limit_settings::ListedClients;
 use crate::value;
@@ -30,6 +31,8 @@ pub struct Settings {
     pub unknown_environment: Vec<String>,
     /// Obsolete flags and keys that are set, as a message names them.
     pub ignored: Vec<String>,
+    /// Values without effect, which may have been meant for a directory, the membership or the backup.
+    pub(crate) ignored_values: Vec<Ignored>,
     /// `audit.rules` of a file, if it has them.
     pub(crate) audit_rules: Option<Vec<RuleSettings>>,
     /// `limits.users`, `limits.certificates` and `limits.addresses` of a file.
@@ -82,6 +85,15 @@ impl Settings {
                     "Quorate has no proxy for the v2 API; use quorate grpc-proxy or quorate gateway".into(),
                 ),
                 None => {
+                    if name == "config" && value::boolean(&value).is_none() {
+                        settings.ignored_values.push(Ignored {
+                            flag: Some("config-file"),
+                            value: value.clone(),
+                            source: Source::Unknown(
+                                "--config is obsolete; did you mean --config-file?".into(),
+                            ),
+                        });
+                    }
                     settings.ignored.push(format!("flag --{name}"));
                     Ok(())
                 }
@@ -255,11 +267,6 @@ impl Settings {
     /// Returns the value of a flag, or its default.
     pub(crate) fn text(&self, flag: &Flag) -> &str {
         self.values.get(flag.name).map_or(flag.default, String::as_str)
-    }
-
-    /// Returns the names of the flags on the command line.
-    pub(crate) fn arguments(&self) -> &[String] {
-        &self.arguments
     }
 
     /// Returns the value of a flag, or its default. Panics if the flag does not exist; with [`Settings::values`], the

@@ -2,18 +2,49 @@
 
 use crate::address::Address;
 use crate::config::Config;
-use crate::default_host;
+use crate::ignored::{self, Ignored, Source, spelling};
 use crate::sections::discover::DEFAULT_INITIAL_CLUSTER;
 use crate::settings::{Settings, SettingsError, flag_name};
-use crate::{flag, readings};
+use crate::{default_host, flag, readings, value, volumes};
 use std::net::{IpAddr, SocketAddr};
 use support::UnsafeAllow;
 
 /// A default that an image sets. A variable with the prefix `ETCD_` would collide with its flag, and a file would override it.
-pub(crate) const KEEP_ETCD_VERSION: &str = "QUORATE_KEEP_ETCD_VERSION";
+const KEEP_ETCD_VERSION: &str = "QUORATE_KEEP_ETCD_VERSION";
 
 /// A Unix socket that replaces all client listeners, even those of a file. An image sets the root password through it.
-pub(crate) const PRIVATE_SOCKET: &str = "QUORATE_PRIVATE_SOCKET";
+const PRIVATE_SOCKET: &str = "QUORATE_PRIVATE_SOCKET";
+
+/// Set by the images: look for data on the volumes of the container.
+const FIND_DATA: &str = "QUORATE_FIND_DATA";
+
+const DATA_DIR: &str = "ETCD_DATA_DIR";
+
+/// Flags that also work beside a file. Errors print the unsafe ones as the way out.
+const BESIDE_FILE: &[&str] = &[
+    "strict-config",
+    "unsafe-accept-log-loss",
+    "unsafe-allow",
+    "unsafe-unused-member-id",
+];
+
+/// Returns whether a member looks at this variable.
+pub(crate) fn is_read(variable: &str) -> bool {
+    variable.starts_with("ETCD_")
+        || [
+            FIND_DATA,
+            KEEP_ETCD_VERSION,
+            PRIVATE_SOCKET,
+            UnsafeAllow::VARIABLE,
+        ]
+        .contains(&variable)
+        || spelling::resembled_by_variable(variable).is_some()
+}
+
+/// Returns whether this variable can decide where the data is, even beside a configuration file.
+pub fn locates_data(variable: &str) -> bool {
+    [DATA_DIR, FIND_DATA].contains(&variable)
+}
 
 /// Returns the configuration of a member with these flags and variables. Reads the file that they name.
 pub fn load(
@@ -21,76 +52,147 @@ pub fn load(
     environment: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Config, SettingsError> {
     let variables = environment.into_iter();
-    let variables: Vec<_> = variables.filter(|(name, _)| name != "ETCD_VERSION").collect();
-    let keeps_by_default =
-        (variables.iter()).any(|(name, value)| name == KEEP_ETCD_VERSION && value == "true");
-    let socket = (variables.iter()).find(|(name, path)| name == PRIVATE_SOCKET && !path.is_empty());
-    let private_url = socket.map(|(_, path)| format!("unix://{path}"));
-    let allowed = (variables.iter()).find(|(name, _)| name == UnsafeAllow::VARIABLE);
-    let allowed = allowed.map_or(String::new(), |(_, names)| names.clone());
+    let variables: Vec<_> = variables
+        .filter(|(name, value)| name != "ETCD_VERSION" && !value.is_empty())
+        .collect();
+    let variable = |wanted: &str| {
+        let found = variables.iter().find(|(name, _)| name == wanted);
+        found.map(|(_, value)| value.as_str())
+    };
     let file = match flags.values().config_file {
-        file if file.is_empty() => (variables.iter())
-            .find(|(name, _)| name == "ETCD_CONFIG_FILE")
-            .map_or(file, |(_, value)| value.clone()),
+        file if file.is_empty() => variable("ETCD_CONFIG_FILE").map_or(file, str::to_owned),
         file => file,
     };
-    let settings = match &*file {
-        "" => flags.add_environment(variables).map(|()| flags)?,
-        file => from_file(file, flags, variables)?,
+    let mut settings = match &*file {
+        "" => flags.add_environment(variables.clone()).map(|()| flags)?,
+        file => from_file(file, flags, &variables)?,
     };
-    readings::choose(settings, |mut settings| {
+    for (name, value) in &variables {
+        let unknown = spelling::unknown_variable(name, value, &settings);
+        settings.ignored_values.extend(unknown);
+    }
+    let mut config = readings::choose(settings.clone(), |mut settings| {
         advertise_default_host(&mut settings, default_host::find);
-        if let Some((listen, url)) = flag::find("listen-client-urls").zip(private_url.clone()) {
-            settings.insert(listen, url);
+        if let Some((listen, path)) = flag::find("listen-client-urls").zip(variable(PRIVATE_SOCKET)) {
+            settings.insert(listen, format!("unix://{path}"));
             settings.remove("listen-client-http-urls");
             settings.allow_default_advertise_url();
         }
-        let mut config = Config::from_settings(&settings)?;
-        config.keep_etcd_version = keeps_by_default && !settings.is_set("keep-cluster-version");
-        config
-            .unsafe_allow
-            .add_variable(&allowed)
-            .map_err(SettingsError)?;
-        Ok(config)
-    })
+        Config::from_settings(&settings)
+    })?;
+    config.keep_etcd_version =
+        variable(KEEP_ETCD_VERSION) == Some("true") && !settings.is_set("keep-cluster-version");
+    let allowed = variable(UnsafeAllow::VARIABLE).unwrap_or_default();
+    config.unsafe_allow.add_variable(allowed).map_err(SettingsError)?;
+    config.finds_data = variable(FIND_DATA).and_then(value::boolean) == Some(true);
+    if config.finds_data {
+        volumes::relocate(&mut config);
+    }
+    if !file.is_empty() {
+        if let Some(dir) = variable(DATA_DIR) {
+            default_to(dir, &mut config);
+        }
+        warn_of_overridden(&file, &settings, &mut config)?;
+    }
+    ignored::check(&settings, &mut config)?;
+    Ok(config)
 }
 
-/// Reads a file. It replaces all flags and variables, except the request for the strict mode.
+/// Reads a file. It replaces all flags and variables, except those of [`BESIDE_FILE`].
 fn from_file(
     file: &str,
     mut flags: Settings,
-    variables: Vec<(String, String)>,
+    variables: &[(String, String)],
 ) -> Result<Settings, SettingsError> {
     let bytes = std::fs::read(file)
         .map_err(|error| SettingsError(format!("cannot read the configuration file {file:?}: {error}")))?;
     let place = format!("configuration file {file:?}");
     let mut settings = Settings::from_file_with(&bytes, flags.engines)
         .map_err(|error| SettingsError(format!("{place}: {error}")))?;
-    for warning in &mut settings.warnings {
-        *warning = format!("{place}: {warning}");
+    let unknown_keys = (settings.ignored_values.iter_mut()).filter_map(|ignored| match &mut ignored.source {
+        Source::Unknown(message) => Some(message),
+        Source::Flag | Source::Variable(_) => None,
+    });
+    for message in settings.warnings.iter_mut().chain(unknown_keys) {
+        *message = format!("{place}: {message}");
     }
-    let is_ignored =
-        |name: &str| flag::find(name).is_some() && !["config-file", "strict-config"].contains(&name);
-    // The values are left out, because one of them may be a password.
-    let arguments = flags.arguments().iter().filter(|name| is_ignored(name));
-    let mut ignored: Vec<String> = arguments.map(|name| format!("--{name}")).collect();
-    for (variable, value) in variables.into_iter().filter(|(_, value)| !value.is_empty()) {
-        match flag_name(&variable) {
-            Some(name) if is_ignored(&name) => ignored.push(variable),
-            Some(name) if name == "strict-config" => flags.add_environment([(variable, value)])?,
+    let is_overridden = |name: &str| name != "config-file" && !BESIDE_FILE.contains(&name);
+    // A unit passes an unset variable as an empty flag.
+    for (name, value) in flags
+        .iter()
+        .filter(|(name, value)| is_overridden(name) && !value.is_empty())
+    {
+        settings.ignored_values.push(Ignored {
+            flag: Some(name),
+            value: value.to_owned(),
+            source: Source::Flag,
+        });
+    }
+    for (variable, value) in variables {
+        match flag_name(variable).and_then(|name| flag::find(&name)) {
+            Some(flag) if is_overridden(flag.name) => settings.ignored_values.push(Ignored {
+                flag: Some(flag.name),
+                value: value.clone(),
+                source: Source::Variable(variable.clone()),
+            }),
+            Some(flag) if flag.name != "config-file" => {
+                flags.add_environment([(variable.clone(), value.clone())])?;
+            }
             _ => {}
         }
     }
-    if !ignored.is_empty() {
-        settings.warnings.push(format!(
-            "the {place} overrides all flags and environment variables; ignoring {}",
-            ignored.join(", ")
-        ));
-    }
-    if let Some(strict) = flag::find("strict-config").filter(|_| flags.values().strict_config) {
-        settings.insert(strict, "true".to_owned());
+    for flag in BESIDE_FILE.iter().filter_map(|name| flag::find(name)) {
+        let given = flags.text(flag);
+        if ignored::is_same(flag, given, flag.default) {
+            continue;
+        }
+        let value = match flag.kind {
+            flag::Kind::List => format!("{},{given}", settings.text(flag)),
+            _ => given.to_owned(),
+        };
+        settings.insert(flag, value);
     }
     Ok(settings)
+}
+
+/// Uses the directory of `ETCD_DATA_DIR` if the file names none. Images and units set that variable to their volume, and the
+/// default would lead out of it. A member that already has data in the default directory stays there.
+fn default_to(dir: &str, config: &mut Config) {
+    if !config.has_named_data_dir && !volumes::may_have_member(&config.data_dir) {
+        config.data_dir = dir.into();
+        config.notices.push(format!(
+            "using {DATA_DIR}, because the configuration file has no data-dir; add it there, since etcd ignores the variable"
+        ));
+    }
+}
+
+/// Names the flags and variables that say something else than the file.
+fn warn_of_overridden(file: &str, settings: &Settings, config: &mut Config) -> Result<(), SettingsError> {
+    // The values are left out, because one of them may be a password.
+    let names = settings.ignored_values.iter().filter_map(|ignored| {
+        let flag = flag::find(ignored.flag?)?;
+        let name = match &ignored.source {
+            Source::Flag => format!("--{}", flag.name),
+            Source::Variable(name) => name.clone(),
+            Source::Unknown(_) => return None,
+        };
+        (!ignored::is_in_effect(flag, &ignored.value, settings, config)).then_some(name)
+    });
+    let names = Vec::from_iter(names);
+    if names.is_empty() {
+        return Ok(());
+    }
+    let warning = format!(
+        "the configuration file {file:?} overrides all flags and environment variables; ignoring {}",
+        names.join(", ")
+    );
+    // The tools read this variable too, from a shell that may have it for another purpose.
+    if names == [DATA_DIR] {
+        config.notices.push(warning);
+        return Ok(());
+    }
+    config.warnings.push(warning);
+    config.check_strict()
 }
 
 /// Replaces `localhost` in the default of an advertised URL by the machine's address, if the member listens on `0.0.0.0`
@@ -159,13 +261,36 @@ mod tests {
             ("ETCD_PORT", "1"),
             ("ETCD_CORS", ""),
         ];
-        let config = with_file("name: a", "--name b --pre-vote=false", &variables).unwrap();
+        let config = with_file("name: a", "--name a --max-txn-ops 7 --pre-vote=false", &variables).unwrap();
         assert_eq!((&*config.name, config.pre_vote), ("a", true));
-        let end = "ignoring --name, --pre-vote, ETCD_DISCOVERY_PASSWORD";
+        let end = "ignoring --max-txn-ops, --pre-vote, ETCD_DISCOVERY_PASSWORD";
         assert!(
             matches!(&config.warnings[..], [only] if only.ends_with(end)),
             "{:?}",
             config.warnings
+        );
+    }
+
+    /// Fault: the way out that an error has printed does nothing for a member with a file.
+    #[test]
+    fn unsafe_flags_work_beside_a_file() {
+        use support::Unsafe::{KeepRevision, PartialBootstrap};
+        let line = "--unsafe-allow=partial-bootstrap --unsafe-accept-log-loss=7 --unsafe-unused-member-id=a";
+        let config = with_file("unsafe-allow: [keep-revision]\nstrict-config: true", line, &[]).unwrap();
+        assert_eq!(
+            Vec::from_iter(config.unsafe_allow.iter()),
+            [KeepRevision, PartialBootstrap]
+        );
+        assert_eq!((config.accepted_log_loss, config.unused_member_id), (7, Some(10)));
+        let variables = [
+            (UnsafeAllow::VARIABLE, "keep-revision"),
+            ("ETCD_UNSAFE_ACCEPT_LOG_LOSS", "8"),
+        ];
+        assert!(variables.iter().all(|(name, _)| is_read(name)));
+        let config = with_file("unsafe-accept-log-loss: 3", "", &variables).unwrap();
+        assert_eq!(
+            (config.unsafe_allow.allows(KeepRevision), config.accepted_log_loss),
+            (true, 8)
         );
     }
 
@@ -183,7 +308,7 @@ mod tests {
 
     #[test]
     fn the_strict_mode_applies_to_a_file_from_every_source() {
-        assert_eq!(with_file("nmae: a", "", &[]).unwrap().warnings.len(), 1);
+        assert_eq!(with_file("log-levl: info", "", &[]).unwrap().warnings.len(), 1);
         assert!(with_file("name: a", "--strict-config", &[]).is_ok());
         for result in [
             with_file("nmae: a", "--strict-config", &[]),

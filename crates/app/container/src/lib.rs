@@ -8,7 +8,6 @@ mod engine;
 mod secret;
 mod settings;
 mod variables;
-mod volumes;
 
 use config::Config;
 use config::command_line::{self, Request};
@@ -17,14 +16,14 @@ use std::io::Read;
 use std::process::ExitCode;
 use std::time::Duration;
 use storage_engines::Engines;
-use variables::{AWAITED_VOTERS, CONVERT_STORE, FIND_DATA, is_on, optional};
+use variables::{AWAITED_VOTERS, CONVERT_STORE, is_on, optional};
 
 /// Runs the command; `args` are the arguments after `container`.
 #[doc(hidden)]
 pub fn run(args: &[String], engines: Engines) -> ExitCode {
     let result = match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         Some(("chart", args)) => return chart::run(args, engines),
-        Some(("settings", flags)) => match settings::assignments(flags, is_on(FIND_DATA), engines) {
+        Some(("settings", flags)) => match settings::assignments(flags, engines) {
             Ok(text) => Ok(text),
             Err(error) => return error.report(),
         },
@@ -43,12 +42,11 @@ pub fn run(args: &[String], engines: Engines) -> ExitCode {
     }
 }
 
-/// Finds and converts the member's data before its start, or keeps it from founding, if the environment asks for that.
+/// Checks the volumes and converts the member's data before its start, or keeps it from founding, if the environment asks for that.
 #[doc(hidden)]
 pub fn prepare(config: &mut Config) -> Result<(), String> {
-    if is_on(FIND_DATA) {
-        volumes::relocate(config);
-        volumes::warn_of_other_data(config);
+    for warning in config.check_volumes().map_err(|error| error.0)? {
+        tracing::warn!("{warning}");
     }
     if is_on(CONVERT_STORE) {
         engine::convert(config)?;

@@ -1,6 +1,5 @@
 //! Tells scripts the settings that result from the flags, the variables and the configuration file.
 
-use super::volumes;
 use config::Config;
 use config::address::texts;
 use config::command_line::{self, CommandLineError, Request};
@@ -12,24 +11,16 @@ use storage_engines::Engines;
 type Variables = Vec<(String, String)>;
 
 /// Returns shell assignments of the form `setting_NAME='VALUE'`. There are none if the flags only ask for help or the version.
-pub(super) fn assignments(
-    flags: &[String],
-    finds_data: bool,
-    engines: Engines,
-) -> Result<String, CommandLineError> {
+pub(super) fn assignments(flags: &[String], engines: Engines) -> Result<String, CommandLineError> {
     let variables = command_line::environment(std::env::vars_os())?;
     let file = config_file(flags, &variables, engines);
     let mut text = assignment("config_file", &file);
     if !can_be_read_twice(&file) {
         return Ok(text);
     }
-    let Request::Run(mut config) = command_line::parse_with(flags.to_vec(), variables.clone(), engines)?
-    else {
+    let Request::Run(config) = command_line::parse_with(flags.to_vec(), variables.clone(), engines)? else {
         return Ok(String::new());
     };
-    if finds_data {
-        volumes::relocate(&mut config);
-    }
     let mut given = from_flags(flags, engines);
     let has_default_dir =
         file.is_empty() && given.add_environment(variables).is_ok() && given.get("data-dir").is_empty();

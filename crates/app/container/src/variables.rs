@@ -2,8 +2,6 @@
 
 use std::str::FromStr;
 
-/// Set by the images: look for data on the volumes of the container.
-pub(crate) const FIND_DATA: &str = "QUORATE_FIND_DATA";
 /// Set by the chart and the Compose file: convert a store that has another engine than the configured one.
 pub(crate) const CONVERT_STORE: &str = "QUORATE_CONVERT_STORE";
 /// Set by Bitnami's image to the size of the cluster: wait for that cluster, and never found it.

@@ -29,7 +29,7 @@ pub(crate) fn read(file: Option<&str>, engines: Engines) -> Result<Settings> {
         CommandLineError::Usage(error) => Failure::error(error),
         CommandLineError::Settings(error) => Failure::error(error),
     };
-    let variables = command_line::environment(std::env::vars_os()).map_err(failed)?;
+    let mut variables = command_line::environment(std::env::vars_os()).map_err(failed)?;
     let names_data = |(name, value): &(String, String)| {
         ["ETCD_CONFIG_FILE", "ETCD_DATA_DIR"].contains(&&**name) && !value.is_empty()
     };
@@ -39,8 +39,11 @@ pub(crate) fn read(file: Option<&str>, engines: Engines) -> Result<Settings> {
         )
     };
     let (flag, variables) = match file {
-        // A file overrides all variables.
-        Some(file) if !file.is_empty() => (Some(format!("--config-file={file}")), Vec::new()),
+        Some(file) if !file.is_empty() => {
+            // The others come from the operator's shell, and would not change what the file says.
+            variables.retain(|(name, _)| config::sources::locates_data(name));
+            (Some(format!("--config-file={file}")), variables)
+        }
         None if variables.iter().any(names_data) => (None, variables),
         _ => return Err(missing()),
     };

@@ -88,14 +88,12 @@ pub fn arguments(args: impl IntoIterator<Item = OsString>) -> Result<Vec<String>
     args.into_iter().map(text).collect()
 }
 
-/// Returns the variables whose names begin with `ETCD_`, and the default of an image. Others need not be valid UTF-8.
+/// Returns the variables that concern a member. Others need not be valid UTF-8.
 pub fn environment(
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<Vec<(String, String)>, CommandLineError> {
     let ours = |(name, value): (OsString, OsString)| {
-        let name = name.into_string().ok().filter(|name| {
-            name.starts_with("ETCD_") || name == sources::KEEP_ETCD_VERSION || name == sources::PRIVATE_SOCKET
-        })?;
+        let name = name.into_string().ok().filter(|name| sources::is_read(name))?;
         Some(match value.into_string() {
             Ok(value) => Ok((name, value)),
             Err(value) => Err(CommandLineError::Settings(format!(

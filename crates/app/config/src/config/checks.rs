@@ -113,13 +113,20 @@ pub fn run(config: &Config, settings: &Settings) -> Result<(), SettingsError> {
     if config.request_bytes_max == 0 {
         return invalid("--max-request-bytes must be >0".to_owned());
     }
-    if config.strict && !config.warnings.is_empty() {
-        return invalid(format!(
-            "--strict-config allows no warnings: {}",
-            config.warnings.join("; ")
-        ));
+    config.check_strict()
+}
+
+impl Config {
+    /// Fails if there is a warning in the strict mode.
+    pub(crate) fn check_strict(&self) -> Result<(), SettingsError> {
+        if self.strict && !self.warnings.is_empty() {
+            return Err(SettingsError(format!(
+                "--strict-config allows no warnings: {}",
+                self.warnings.join("; ")
+            )));
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 /// Checks that there is a certificate if any URL uses TLS.

@@ -30,6 +30,10 @@ pub struct Config {
     pub name: String,
     /// Root of all files. Created if it is missing.
     pub data_dir: PathBuf,
+    /// Whether the operator has chosen `data_dir`.
+    pub(crate) has_named_data_dir: bool,
+    /// Whether the member runs in an image that searches its volumes for data.
+    pub(crate) finds_data: bool,
     /// Directory of the Raft log if it is not in `data_dir`.
     pub wal_dir: Option<PathBuf>,
     /// Addresses to listen on for peers.
@@ -259,6 +263,8 @@ impl Config {
 
         let config = Config {
             data_dir: value::path(&values.data_dir).unwrap_or_else(|| format!("{}.etcd", values.name).into()),
+            has_named_data_dir: !values.data_dir.is_empty(),
+            finds_data: false,
             wal_dir: value::path(&values.wal_dir),
             listen_peer: urls(&values.listen_peer_urls)?,
             listen_client: urls(&values.listen_client_urls)?,

@@ -68,6 +68,9 @@ pub fn parse(text: &str, engines: Engines) -> Result<Settings, SettingsError> {
     for (group, entry) in unknown {
         let warning = unknown::judge(&group, entry, &settings).map_err(SettingsError)?;
         settings.warnings.extend(warning);
+        settings
+            .ignored_values
+            .extend(unknown::ignored_values(&group, entry));
     }
     for document in documents.filter(|document| *document != Ok(Node::Null)) {
         let message = "only the first YAML document counts, and the text after `---` is ignored";
@@ -76,6 +79,12 @@ pub fn parse(text: &str, engines: Engines) -> Result<Settings, SettingsError> {
         {
             let error = format!("{message}, but it has the security setting {:?}", entry.key);
             return Err(SettingsError(entry.message(error)));
+        }
+        if let Ok(Node::Map(entries)) = &document {
+            let values = entries
+                .iter()
+                .flat_map(|entry| unknown::ignored_values("", entry));
+            settings.ignored_values.extend(values);
         }
         settings.warnings.push(message.to_owned());
     }

@@ -1,9 +1,12 @@
 //! Keys that set nothing. etcd ignores them. Here they cause a warning, or an error if a security setting would be lost.
+//! The module `ignored` judges those for a directory, the membership or the backup, because that needs the disk.
 
 use super::yaml::{Entry, Node};
 use super::{STRUCTURED_KEYS, join, text_of};
 use crate::cli::suggest;
 use crate::flag::{self, FLAGS, Flag};
+use crate::ignored::spelling::{resembled, words};
+use crate::ignored::{Ignored, Source};
 use crate::settings::Settings;
 use crate::value;
 
@@ -69,6 +72,44 @@ pub fn judge(group: &str, entry: &Entry, settings: &Settings) -> Result<Option<S
             "{message} (it looks like a security setting, and the member would run without it; correct or remove it)"
         )),
     }
+}
+
+/// Returns the values under an unknown entry of a group. `group` can be unknown too.
+pub fn ignored_values(group: &str, entry: &Entry) -> Vec<Ignored> {
+    let path = join(group, &entry.key);
+    if let Node::Map(entries) = &entry.value {
+        let inner = entries.iter().filter(|_| !entry.is_template);
+        return inner.flat_map(|entry| ignored_values(&path, entry)).collect();
+    }
+    let [whole, leaf] = [&path, &entry.key].map(|name| Vec::from_iter(words(name)));
+    // Other programs have keys such as `labels.name`.
+    let is_vague = leaf.len() == 1 && !group.is_empty() && !super::is_group(group);
+    let near = resembled(&whole).or_else(|| resembled(&leaf).filter(|_| !is_vague));
+    let is_about_backup = path == "destination" || whole.iter().any(|word| word.starts_with("backup"));
+    let about_backup =
+        flag::find("backup-destination").filter(|_| is_about_backup && !is_false(&entry.value));
+    let flag = near.or(about_backup);
+    // An unknown key matters if its value is a data directory.
+    let Some(meant) = flag
+        .or_else(|| flag::find("data-dir"))
+        .filter(|meant| !meant.key.is_empty())
+    else {
+        return Vec::new();
+    };
+    let value = text_of(meant, &entry.value).unwrap_or_default();
+    if value.is_empty() {
+        return Vec::new();
+    }
+    let message = if super::flag_of(&path).is_some() {
+        format!("{path:?} is not in the first YAML document")
+    } else {
+        format!("unknown key {path:?}; did you mean {:?}?", meant.key)
+    };
+    vec![Ignored {
+        flag: flag.map(|flag| flag.name),
+        value,
+        source: Source::Unknown(entry.message(message)),
+    }]
 }
 
 fn hint(group: &str, key: &str) -> String {
@@ -150,13 +191,4 @@ fn meant(group: &str, given: &str) -> Option<&'static str> {
 /// Returns the letters and digits in lower case.
 fn letters(key: &str) -> String {
     words(key).collect()
-}
-
-/// Splits at separators and where a capital follows a small letter.
-fn words(key: &str) -> impl Iterator<Item = String> {
-    let parts = key.split(|letter: char| !letter.is_ascii_alphanumeric());
-    let same_word = |a: &u8, b: &u8| !(a.is_ascii_lowercase() && b.is_ascii_uppercase());
-    parts
-        .flat_map(move |part| part.as_bytes().chunk_by(same_word))
-        .map(|word| String::from_utf8_lossy(word).to_ascii_lowercase())
 }

@@ -144,6 +144,10 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
         .notices
         .iter()
         .for_each(|notice| report.line("note", notice));
+    let volumes = report.require(config.check_volumes().map_err(Into::into));
+    for notice in volumes.into_iter().flatten() {
+        report.line("note", &notice);
+    }
     report.require(store::check_engine(config));
     report.require(store::opener(config, 1));
     if report.require(listeners::check(config, shares_network)).is_some() {

@@ -281,7 +281,26 @@ fn a_member_has_its_password_at_once_and_restores_only_without_data() {
     });
     fs::write(&file, settings.to_string()).unwrap();
     let variables = [&restore[..], &[("ETCD_CONFIG_FILE", file.to_str().unwrap())]].concat();
+    let log = release.start(0, &variables).ended();
+    assert!(log.contains("would start empty"), "{log}");
+    release.delete("volume-0");
     release.assert_complete(0, &mut release.start(0, &variables));
+    assert!(release.path("elsewhere/member").exists());
+}
+
+/// Fault: with a file that has no `data-dir`, the data is outside the volume, and goes with the container.
+#[test]
+fn a_configuration_file_without_a_directory_uses_the_volume() {
+    let release = Release::new(1);
+    let file = release.path("etcd.json");
+    let settings = serde_json::json!({
+        "listen-client-urls": url(0, &release.client_port),
+        "listen-peer-urls": url(0, &release.peer_port),
+    });
+    fs::write(&file, settings.to_string()).unwrap();
+    let mut container = release.start(0, &[("ETCD_CONFIG_FILE", file.to_str().unwrap())]);
+    release.ask(0, &mut container, "put key value");
+    assert!(release.path("volume-0/data/member/wal").exists());
 }
 
 /// Fault: a pod without its volume starts empty, or never joins a cluster that returns after it.

@@ -59,13 +59,29 @@ fn a_start_converts_the_store_or_stops() {
     }
 }
 
+/// Fault: a renamed member serves an empty store, or the check says that it can start.
 #[test]
-fn a_renamed_member_says_where_its_data_is() {
+fn a_renamed_member_starts_only_with_a_named_directory() {
     let container = Container::new();
     container.run("--name=before", "put key value");
-    let (_, log) = container.run("--name=after", "get key");
-    let is_warning = |line: &str| line.contains("starting empty") && line.contains("/before.etcd");
-    assert!(log.lines().any(is_warning), "{log}");
+    let mut renamed = container.start("--name=after");
+    renamed.wait_for(|| None::<()>);
+    let mut check = Command::new(server_binary().canonicalize().unwrap());
+    check.current_dir(&container.dir).env("QUORATE_FIND_DATA", "true");
+    let check = check.args(["check", "--name=after"]).output().unwrap();
+    assert!(!check.status.success());
+    for text in [renamed.log(), String::from_utf8(check.stdout).unwrap()] {
+        assert!(
+            text.contains("would start empty") && text.contains("/before.etcd"),
+            "{text}"
+        );
+    }
+    assert!(!container.dir.path().join("after.etcd").exists());
+    assert_eq!(
+        container.run("--data-dir=before.etcd", "get key").0,
+        "key\nvalue\n"
+    );
+    assert_eq!(container.run("--data-dir=after.etcd", "get key").0, "");
 }
 
 /// Fault: a script takes part of a setting for a command.

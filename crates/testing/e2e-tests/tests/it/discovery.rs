@@ -121,7 +121,7 @@ async fn discovery_in_config_file_bootstraps_three_members() {
             peer = member.peer_url(),
         );
         std::fs::write(&file, text).unwrap();
-        // With a configuration file, other flags are ignored.
+        // The other flags say the same as the file.
         member.replace_flag("initial-cluster", &[format!("--config-file={}", file.display())]);
     }
     cluster.start_all();

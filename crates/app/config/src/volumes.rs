@@ -1,11 +1,12 @@
-//! Keeps a member from silently starting empty beside the data on a volume of its container.
+//! Keeps a member from starting empty beside the data on a volume of its container.
 
-use config::Config;
+use crate::config::Config;
+use crate::ignored::member_names;
+use crate::settings::SettingsError;
 use rustix::fs::{Access, access};
 use std::collections::{BTreeSet, VecDeque};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use tracing::{info, warn};
 
 /// Entries that are searched on one volume, nearest first.
 const SEARCHED_MAX: usize = 4096;
@@ -21,6 +22,21 @@ enum Content {
     /// The files of a member, or something that cannot be examined.
     Member,
     Other,
+}
+
+/// What a member that has run keeps in its data directory. One that only waited for its cluster leaves other files.
+const MEMBER_PATHS: [&str; 3] = ["member/wal", "member/snap", "member/store"];
+
+/// Returns whether a directory certainly has a member's data.
+pub(crate) fn has_member(dir: &Path) -> bool {
+    MEMBER_PATHS.iter().any(|path| dir.join(path).exists())
+}
+
+/// Returns whether a directory has a member's data, or cannot be examined.
+pub(crate) fn may_have_member(dir: &Path) -> bool {
+    MEMBER_PATHS
+        .iter()
+        .any(|path| dir.join(path).try_exists().unwrap_or(true))
 }
 
 fn content(dir: &Path) -> Content {
@@ -56,42 +72,75 @@ fn prefers_root(in_working_dir: Content, in_root: Content) -> bool {
 
 /// Resolves a relative data directory against `/` if its volume is there. That was the working directory of etcd's images up to
 /// 3.5.6, so many Compose files mount `/default.etcd`.
-pub(super) fn relocate(config: &mut Config) {
+pub(crate) fn relocate(config: &mut Config) {
     let root = Path::new("/");
     let in_root = root.join(&config.data_dir);
-    if prefers_root(content(&config.data_dir), content(&in_root)) {
-        info!("data-dir" = %in_root.display(), "using the data directory of etcd's older images");
+    if config.data_dir.is_relative() && prefers_root(content(&config.data_dir), content(&in_root)) {
+        let notice = format!(
+            "using {}, the data directory of etcd's older images",
+            in_root.display()
+        );
+        config.notices.push(notice);
         config.data_dir = in_root;
         config.wal_dir = config.wal_dir.take().map(|dir| root.join(dir));
     }
 }
 
-/// Only warns, because several members can share a volume.
-pub(super) fn warn_of_other_data(config: &Config) {
-    let own = std::path::absolute(&config.data_dir).unwrap_or_default();
-    if content(&own) == Content::Member {
-        let in_root = Path::new("/").join(&config.data_dir);
-        if in_root != own && content(&in_root) == Content::Member {
-            warn!(
-                "data-dir" = %own.display(),
-                found = %in_root.display(),
-                "ignoring a second data directory; to use it, set it as the data directory"
-            );
+impl Config {
+    /// Searches the volumes of an image for other data. Returns warnings, or fails if the member would start empty beside it.
+    ///
+    /// This is not part of loading the settings, because an image's script reads them before it chooses a directory.
+    pub fn check_volumes(&self) -> Result<Vec<String>, SettingsError> {
+        if !self.finds_data {
+            return Ok(Vec::new());
         }
-        return;
+        if may_have_member(&self.data_dir) {
+            let own = std::path::absolute(&self.data_dir).unwrap_or_default();
+            let in_root = Path::new("/").join(&self.data_dir);
+            let warning = format!(
+                "ignoring a second data directory, {}; to use it, set it as the data directory",
+                in_root.display()
+            );
+            return Ok(Vec::from_iter(
+                (in_root != own && has_member(&in_root)).then_some(warning),
+            ));
+        }
+        let mounts = std::fs::read("/proc/self/mounts").unwrap_or_default();
+        let mut found = BTreeSet::new();
+        for dir in mount_points(&String::from_utf8_lossy(&mounts)).chain(std::env::current_dir()) {
+            search(dir, &mut found);
+        }
+        judge(self, found)
     }
-    let mounts = std::fs::read("/proc/self/mounts").unwrap_or_default();
-    let mut found = BTreeSet::new();
-    for dir in mount_points(&String::from_utf8_lossy(&mounts)).chain(std::env::current_dir()) {
-        search(dir, &mut found);
+}
+
+/// Decides about an empty start beside these data directories. Several members can share a volume, so only the default
+/// directory is in doubt, and those of the other listed members are expected.
+fn judge(config: &Config, mut found: BTreeSet<PathBuf>) -> Result<Vec<String>, SettingsError> {
+    let own = std::path::absolute(&config.data_dir).unwrap_or_default();
+    let mut others = member_names(&config.initial_cluster);
+    others.remove(&*config.name);
+    let is_of_other = |dir: &Path| {
+        others
+            .iter()
+            .any(|name| dir.ancestors().any(|dir| dir.ends_with(format!("{name}.etcd"))))
+    };
+    found.retain(|dir| !dir.starts_with(&own) && !is_of_other(dir));
+    if found.is_empty() {
+        return Ok(Vec::new());
     }
-    for dir in found {
-        warn!(
-            "data-dir" = %own.display(),
-            found = %dir.display(),
-            "starting empty, although another directory has a member's data; to use it, set it as the data directory"
-        );
+    let found = Vec::from_iter(found.iter().map(|dir| dir.display().to_string())).join(" and ");
+    let own = own.display();
+    if config.has_named_data_dir {
+        return Ok(vec![format!(
+            "starting empty in {own}, although there is a member's data in {found}; to use it, set it as the data directory"
+        )]);
     }
+    Err(SettingsError(format!(
+        "the member would start empty in {own}, although there is a member's data in {found}; to use that data, set it as \
+         the data directory with --data-dir, ETCD_DATA_DIR or data-dir in the configuration file; to start empty, set {own} \
+         there instead"
+    )))
 }
 
 /// Returns the mount points that can be volumes.
@@ -106,7 +155,7 @@ fn search(top: PathBuf, found: &mut BTreeSet<PathBuf>) {
     let mut pending = VecDeque::from([top]);
     for searched in 0..SEARCHED_MAX {
         let Some(dir) = pending.pop_front() else { return };
-        if dir.join("member").is_dir() {
+        if has_member(&dir) {
             found.insert(dir);
         } else if searched + pending.len() < SEARCHED_MAX {
             pending.extend(entries(&dir).filter(|entry| !entry.is_symlink() && !is_system(entry)));
@@ -166,10 +215,30 @@ mod tests {
     fn data_is_found_deep_in_a_volume() {
         let volume = tempfile::tempdir().unwrap();
         let data = volume.path().join("srv/etcd/node1/data");
-        std::fs::create_dir_all(data.join("member")).unwrap();
+        std::fs::create_dir_all(data.join("member/wal")).unwrap();
+        std::fs::create_dir_all(volume.path().join("shop/member/profile")).unwrap();
         let mut found = BTreeSet::new();
         search(volume.path().into(), &mut found);
         assert_eq!(found, BTreeSet::from([data]));
+    }
+
+    /// Fault: a renamed member starts empty, or one that shares its volume or has set its data aside is stopped.
+    #[test]
+    fn only_unexplained_data_stops_a_member_with_the_default_directory() {
+        let hidden = |flags: &[&str], found: &str| {
+            let flags = flags.iter().map(|flag| (*flag).to_owned());
+            let settings = crate::settings::Settings::from_args(flags).unwrap().0;
+            let config = Config::from_settings(&settings).unwrap();
+            let found = BTreeSet::from([std::path::absolute(found).unwrap()]);
+            judge(&config, found).is_err()
+        };
+        assert!(hidden(&["--name=a"], "default.etcd"));
+        assert!(hidden(&["--name=a"], "/elsewhere/a.etcd"));
+        assert!(!hidden(&["--name=a", "--data-dir=a.etcd"], "default.etcd"));
+        assert!(!hidden(&["--name=a"], "a.etcd/set-aside-1"));
+        let list = "--initial-cluster=a=http://localhost:2380,b=http://b:2380";
+        assert!(!hidden(&["--name=a", list], "b.etcd"));
+        assert!(hidden(&["--name=a", list], "c.etcd"));
     }
 
     #[test]
