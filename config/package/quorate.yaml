@@ -1,7 +1,7 @@
 # Configuration of the service `quorate`. After a change: systemctl restart quorate
 #
-# Keys are etcd's flags. /usr/share/doc/quorate/node.yaml explains all of them. This file overrides flags and ETCD_*
-# variables.
+# Keys are etcd's flags. /usr/share/doc/quorate/node.yaml explains all of them. The server does not read ETCD_* variables
+# together with this file.
 
 name: default
 data-dir: /var/lib/quorate

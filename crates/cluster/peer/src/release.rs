@@ -5,8 +5,6 @@
 //! same address are never outdated. A member sends no Raft messages to an outdated peer, and rejects its calls.
 
 use crate::Versions;
-use crate::connection::peer::PeerConnection;
-use crate::shared::Shared;
 use membership::Version;
 use thiserror::Error;
 
@@ -36,21 +34,6 @@ pub(crate) enum Release {
     /// There is no evidence of an outdated one.
     Accepted,
     Outdated(Outdated),
-}
-
-/// Asks a peer for its release, and records the result.
-pub(crate) async fn check(peer: &PeerConnection, shared: &Shared, url: &str) {
-    let request = crate::http::call::<Versions>(&*shared.connector, url, "/version", None);
-    let outdated = match tokio::time::timeout(shared.connect_timeout / 2, request).await {
-        Ok(Ok((cluster, versions))) if cluster == Some(shared.identity.cluster) => versions.outdated(),
-        _ => None,
-    };
-    let release = outdated.clone().map_or(Release::Accepted, Release::Outdated);
-    if peer.release.send_replace(release.clone()) != release
-        && let Some(error) = outdated
-    {
-        tracing::error!(peer = %peer.id, url, %error, "refusing a peer that runs an outdated release");
-    }
 }
 
 #[cfg(test)]

@@ -281,7 +281,7 @@ async fn open(
 ) -> Result<(Channel, Streaming<RaftBatch>, DirectSockets), OpenError> {
     let direct = || upgrade::attempt(shared, peer.id, url);
     let channel = connect(&shared.connector, url, shared.connect_timeout);
-    let release = crate::release::check(peer, shared, url);
+    let release = check_release(peer, shared, url);
     let (channel, first, second, ()) = tokio::join!(channel, direct(), direct(), release);
     if peer.outdated().is_some() {
         return Err(OpenError::Outdated);
@@ -304,6 +304,21 @@ async fn open(
         Ok(response) => Ok((channel, response.into_inner(), direct)),
         Err(status) if is_rejection(&status) => Err(OpenError::Rejected(status)),
         Err(status) => Err(OpenError::Unreachable(status.message().to_owned())),
+    }
+}
+
+/// Asks a peer for its release, and records the result.
+async fn check_release(peer: &PeerConnection, shared: &Shared, url: &str) {
+    let request = crate::http::call::<crate::Versions>(&*shared.connector, url, "/version", None);
+    let outdated = match tokio::time::timeout(shared.connect_timeout / 2, request).await {
+        Ok(Ok((cluster, versions))) if cluster == Some(shared.identity.cluster) => versions.outdated(),
+        _ => None,
+    };
+    let release = outdated.clone().map_or(Release::Accepted, Release::Outdated);
+    if peer.release.send_replace(release.clone()) != release
+        && let Some(error) = outdated
+    {
+        tracing::error!(peer = %peer.id, url, %error, "refusing a peer that runs an outdated release");
     }
 }
 
