@@ -2,7 +2,7 @@
 
 use crate::address::Address;
 use crate::config::Config;
-use crate::ignored::{self, Ignored, Source, spelling};
+use crate::ignored::{Ignored, Source, check, spelling};
 use crate::sections::discover::DEFAULT_INITIAL_CLUSTER;
 use crate::settings::{Settings, SettingsError, flag_name};
 use crate::{default_host, flag, readings, value, volumes};
@@ -68,7 +68,7 @@ pub fn load(
         file => from_file(file, flags, &variables)?,
     };
     for (name, value) in &variables {
-        let unknown = spelling::unknown_variable(name, value, &settings);
+        let unknown = check::unknown_variable(name, value, &settings);
         settings.ignored_values.extend(unknown);
     }
     let mut config = readings::choose(settings.clone(), |mut settings| {
@@ -94,7 +94,7 @@ pub fn load(
         }
         warn_of_overridden(&file, &settings, &mut config)?;
     }
-    ignored::check(&settings, &mut config)?;
+    check::run(&settings, &mut config)?;
     Ok(config)
 }
 
@@ -143,7 +143,7 @@ fn from_file(
     }
     for flag in BESIDE_FILE.iter().filter_map(|name| flag::find(name)) {
         let given = flags.text(flag);
-        if ignored::is_same(flag, given, flag.default) {
+        if check::is_same(flag, given, flag.default) {
             continue;
         }
         let value = match flag.kind {
@@ -176,7 +176,7 @@ fn warn_of_overridden(file: &str, settings: &Settings, config: &mut Config) -> R
             Source::Variable(name) => name.clone(),
             Source::Unknown(_) => return None,
         };
-        (!ignored::is_in_effect(flag, &ignored.value, settings, config)).then_some(name)
+        (!check::is_in_effect(flag, &ignored.value, settings, config)).then_some(name)
     });
     let names = Vec::from_iter(names);
     if names.is_empty() {

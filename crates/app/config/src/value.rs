@@ -1,6 +1,7 @@
 //! Parses the values of flags.
 
 use crate::flag::{Flag, Kind};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -203,6 +204,12 @@ pub fn list(value: &str) -> Vec<String> {
         .filter(|part| !part.is_empty())
         .map(str::to_owned)
         .collect()
+}
+
+/// Returns the names in a value of `--initial-cluster`.
+pub(crate) fn member_names(list: &str) -> BTreeSet<&str> {
+    let entries = list.split(',').filter_map(|entry| entry.split_once('='));
+    entries.map(|(name, _)| name.trim()).collect()
 }
 
 /// Returns the path, or `None` if it is empty.

@@ -1,8 +1,8 @@
 //! Keeps a member from starting empty beside the data on a volume of its container.
 
 use crate::config::Config;
-use crate::ignored::member_names;
 use crate::settings::SettingsError;
+use crate::value::member_names;
 use rustix::fs::{Access, access};
 use std::collections::{BTreeSet, VecDeque};
 use std::io::ErrorKind;

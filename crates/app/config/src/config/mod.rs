@@ -16,6 +16,7 @@ use crate::sections::tls_config::Security;
 use crate::sections::trace_settings::Tracing;
 use crate::settings::{Settings, SettingsError};
 use crate::value;
+use derived::urls;
 use gateway::client_limits::{self, Limits};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -255,10 +256,8 @@ impl Config {
     pub fn from_settings(settings: &Settings) -> Result<Config, SettingsError> {
         checks::check_features(settings)?;
         let values = settings.values();
-        let urls = derived::urls;
         let advertise_peer = urls(&values.initial_advertise_peer_urls)?;
         let election_timeout = Duration::from_millis(values.election_timeout);
-        let defrag_megabytes = values.bootstrap_defrag_threshold_megabytes;
         let mut warnings = warnings::collect(settings, &values);
 
         let config = Config {
@@ -313,9 +312,8 @@ impl Config {
             auto_repair: values.auto_repair,
             accepted_log_loss: values.unsafe_accept_log_loss,
             compaction_pause: or(values.compaction_sleep_interval, Duration::from_millis(10)),
-            defrag_threshold: (defrag_megabytes != 0).then(|| defrag_megabytes.saturating_mul(1 << 20)),
-            progress_interval: or(values.watch_progress_notify_interval, Duration::from_secs(600))
-                .max(Duration::from_millis(100)),
+            defrag_threshold: defrag_threshold(&values),
+            progress_interval: progress_interval(&values),
             bcrypt_cost: derived::bcrypt_cost(&values, &mut warnings),
             password_cache_size: values.password_cache_size as usize,
             password_checks_max: Some(values.max_password_checks as usize).filter(|max| *max > 0),
@@ -333,8 +331,7 @@ impl Config {
             security: Security::of_member(&values, &mut warnings)?,
             reuse_port: values.socket_reuse_port,
             unused_member_id: derived::unused_member_id(&values.unsafe_unused_member_id)?,
-            unsafe_allow: (values.unsafe_allow.join(",").parse())
-                .map_err(|reason| SettingsError(format!("--unsafe-allow: {reason}")))?,
+            unsafe_allow: unsafe_allow(&values)?,
             unsafe_no_fsync: values.unsafe_no_fsync,
             force_new_cluster: values.force_new_cluster,
             features: Features::parse(&settings.feature_gates())?,
@@ -355,6 +352,20 @@ impl Config {
         };
         checks::run(&config, settings).map(|()| config)
     }
+}
+
+fn defrag_threshold(values: &Values) -> Option<u64> {
+    let megabytes = values.bootstrap_defrag_threshold_megabytes;
+    (megabytes != 0).then(|| megabytes.saturating_mul(1 << 20))
+}
+
+fn progress_interval(values: &Values) -> Duration {
+    or(values.watch_progress_notify_interval, Duration::from_secs(600)).max(Duration::from_millis(100))
+}
+
+fn unsafe_allow(values: &Values) -> Result<support::UnsafeAllow, SettingsError> {
+    let names = values.unsafe_allow.join(",").parse();
+    names.map_err(|reason| SettingsError(format!("--unsafe-allow: {reason}")))
 }
 
 fn limits(values: &Values) -> Limits {

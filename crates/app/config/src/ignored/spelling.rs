@@ -1,8 +1,7 @@
 //! Finds the guarded setting that an unknown key or variable was meant to be.
 
-use super::{Ignored, Source, subject};
-use crate::flag::{self, FLAGS, Flag, obsolete};
-use crate::settings::{Settings, flag_name};
+use super::subject;
+use crate::flag::{FLAGS, Flag};
 
 /// Returns the flag that these words almost spell, if it is one for a directory, the membership or the backup.
 pub(crate) fn resembled(words: &[String]) -> Option<&'static Flag> {
@@ -43,28 +42,6 @@ pub(crate) fn resembled_by_variable(variable: &str) -> Option<&'static Flag> {
         return None;
     }
     resembled(&words)
-}
-
-/// Returns the value of a variable that sets nothing. `settings` has everything that is in effect.
-pub(crate) fn unknown_variable(variable: &str, value: &str, settings: &Settings) -> Option<Ignored> {
-    let is_known = |name: String| flag::find(&name).is_some() || obsolete::find(&name).is_some();
-    if value.is_empty() || flag_name(variable).is_some_and(is_known) {
-        return None;
-    }
-    let flag = resembled_by_variable(variable);
-    // Beside the real setting, `ETCD_DATA_DIR2` means something else.
-    if flag.is_some_and(|flag| settings.is_set(flag.name)) {
-        return None;
-    }
-    let meant = flag.map_or("data-dir", |flag| flag.name);
-    let meant = meant.to_uppercase().replace('-', "_");
-    Some(Ignored {
-        flag: flag.map(|flag| flag.name),
-        value: value.to_owned(),
-        source: Source::Unknown(format!(
-            "unrecognized environment variable {variable}; did you mean ETCD_{meant}?"
-        )),
-    })
 }
 
 /// Splits at separators and where a capital follows a small letter, and returns the parts in lower case.

@@ -1,5 +1,7 @@
 use super::*;
+use crate::config::Config;
 use crate::flag::FLAGS;
+use crate::settings::Settings;
 use crate::{command_line, sources};
 
 const THREE: &str = "default=http://localhost:2380,b=http://b:2380,c=http://c:2380";

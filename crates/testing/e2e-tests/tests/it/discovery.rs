@@ -121,7 +121,8 @@ async fn discovery_in_config_file_bootstraps_three_members() {
             peer = member.peer_url(),
         );
         std::fs::write(&file, text).unwrap();
-        // The other flags say the same as the file.
+        // The remaining flags say the same as the file.
+        member.replace_flag("initial-cluster-token", &[]);
         member.replace_flag("initial-cluster", &[format!("--config-file={}", file.display())]);
     }
     cluster.start_all();
