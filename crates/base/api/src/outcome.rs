@@ -61,10 +61,19 @@ impl Outcome {
         }
     }
 
+    /// Like [`Outcome::of_error`], for an error of this member, which reports an applied write as a success even if it has
+    /// filled the store.
+    pub fn of_own_error(effect: Effect, status: &Status) -> Outcome {
+        match effect == Effect::Atomic && status.message() == Rejection::NoSpace.message() {
+            true => Outcome::NotApplied,
+            false => Outcome::of_error(effect, status),
+        }
+    }
+
     fn of_rejection(rejection: Rejection) -> Outcome {
         match rejection {
             Rejection::ResponseDropped => Outcome::Applied,
-            // As in etcd, a write that exceeds the quota only when it is applied takes effect, and gets this error.
+            // etcd also reports this for a write that it has applied. A member adds its outcome, see `of_own_error`.
             Rejection::NoSpace => Outcome::Unknown,
             // The request was never in a log.
             Rejection::TooManyRequests
@@ -139,6 +148,15 @@ mod tests {
                 NotApplied
             );
         }
+    }
+
+    /// Fault: a client repeats a write that has filled the store of etcd, or doubts one that Quorate has rejected.
+    #[test]
+    fn a_full_store_means_not_applied_only_if_the_member_says_so() {
+        let status = rejected(Rejection::NoSpace);
+        assert_eq!(Outcome::of_error(Effect::Atomic, &status), Outcome::Unknown);
+        let sent = Outcome::of_own_error(Effect::Atomic, &status).add_to(status);
+        assert_eq!(Outcome::of_error(Effect::Atomic, &sent), Outcome::NotApplied);
     }
 
     #[test]

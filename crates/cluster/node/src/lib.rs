@@ -83,6 +83,8 @@ mod state;
 mod store;
 mod tasks;
 
+#[doc(hidden)]
+pub use engine::effects::FullStoreBug;
 pub use error::{Error, Result};
 pub use handle::keys::{CredentialsBug, KeyRead, NewestVersion};
 pub use handle::maintenance::SnapshotSource;

@@ -60,7 +60,7 @@ pub struct ApplyResult {
     /// Response or rejection, the same on every member.
     pub result: Result<Response, Rejection>,
     /// The command exceeds the quota of this member. It was executed nevertheless, because other members may have had
-    /// space. The client must get `NoSpace`, and the alarm must be raised.
+    /// space. The client gets its response, and the alarm must be raised.
     pub over_quota: bool,
     /// The command was executed, but there was no memory for its whole response. The client must get `ResponseDropped`.
     pub response_dropped: bool,

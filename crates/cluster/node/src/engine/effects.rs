@@ -22,6 +22,14 @@ const FLUSH_BYTES: u64 = 64 << 20;
 /// Applied bytes after which the flush job looks whether the engine has flushed by itself.
 const FLUSH_CHECK_BYTES: u64 = 1 << 20;
 
+seeded_bugs::declare! {
+    /// Bugs that the simulator must find.
+    pub enum FullStoreBug {
+        /// A write that has filled the store is reported as rejected, as in etcd.
+        AppliedWriteFails,
+    }
+}
+
 /// Effects of an applied batch.
 #[derive(Default)]
 pub(crate) struct Effects {
@@ -58,6 +66,10 @@ pub(crate) struct MemberList {
 
 impl Effects {
     /// Adds the effects of an applied command of `bytes` bytes.
+    #[seeded_bug(
+        FullStoreBug::AppliedWriteFails,
+        (caller, result) => (caller, if over_quota { Err(Rejection::NoSpace) } else { result })
+    )]
     pub fn add(
         &mut self,
         request: &Request,
@@ -76,7 +88,6 @@ impl Effects {
         self.permissions |= request.changes_permissions();
         if let Some(caller) = caller {
             let result = match result {
-                Ok(_) if over_quota => Err(Rejection::NoSpace),
                 Ok(_) if response_dropped => Err(Rejection::ResponseDropped),
                 result => result,
             };
@@ -252,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_put_over_the_quota_is_rejected_and_raises_the_alarm() {
+    fn an_applied_put_over_the_quota_succeeds_and_raises_the_alarm() {
         let requests = PendingRequests::new(MemberId(1), Duration::ZERO);
         let guard = requests.register(None, None);
         let mut effects = Effects::default();
@@ -264,7 +275,7 @@ mod tests {
         assert!(effects.raise_no_space && !effects.compact);
         assert_eq!(effects.bytes, 30);
         let results: Vec<_> = effects.responses.into_iter().map(|(_, result)| result).collect();
-        assert_eq!(results, [Err(Rejection::NoSpace)]);
+        assert_eq!(results, [Ok(Response::Done)]);
     }
 
     #[test]

@@ -125,7 +125,7 @@ impl RpcMetricsGuard {
             None => self
                 .if_has_effect(Outcome::Applied)
                 .unwrap_or(Outcome::NotApplied),
-            Some(status) => Outcome::of_error(self.method.rules().effect, status),
+            Some(status) => Outcome::of_own_error(self.method.rules().effect, status),
         };
     }
 
