@@ -10,6 +10,7 @@
 //! | `store-format-3` | changing the store to format 3 |
 //! | `site-changes` | demoting a voter in a switch of sites. From then on, new members get a snapshot instead of the log |
 //! | `raise-revision` | raising the revision after a restore or a loss. That cannot wait for all members, so `lifecycle/lost_writes.rs` has its own rule, and `--keep-cluster-version` has no effect on it |
+//! | `pending-voters` | listing a new voter that counts only after its first contact. Only the voters that are up are asked |
 //! | `replica` | nothing; it tells automatic replacement to leave this learner alone |
 //!
 //! This check only covers the current members. A member running an earlier release may join later and will need a snapshot
@@ -47,6 +48,8 @@ pub(crate) enum Capability {
     SiteChanges,
     /// The entry [`membership::Raise`].
     Raise,
+    /// A leader adds a pending voter. The entries stop no other member.
+    PendingVoters,
 }
 
 impl Capability {
@@ -56,6 +59,7 @@ impl Capability {
             Capability::StoreFormat3 => "store-format-3",
             Capability::SiteChanges => "site-changes",
             Capability::Raise => "raise-revision",
+            Capability::PendingVoters => "pending-voters",
         }
     }
 }

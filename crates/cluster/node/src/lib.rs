@@ -90,6 +90,8 @@ pub use handle::keys::{CredentialsBug, KeyRead, NewestVersion};
 pub use handle::maintenance::SnapshotSource;
 pub use handle::members::MemberChange;
 pub use handle::pending_calls::{CallResult, PendingCalls, ReadPermit};
+#[doc(hidden)]
+pub use handle::pending_voters::PendingVoterBug;
 pub use handle::proposal::{EncodedRequest, Proposal};
 pub use handle::replacement::MemberReplacer;
 pub use handle::sites::{GuestBug, SiteBug, SiteError};

@@ -146,6 +146,13 @@ impl Peers {
         self.shared.peer(id)?.outdated()
     }
 
+    /// Returns whether the member has opened a stream to this one.
+    pub fn is_called_by(&self, id: MemberId) -> bool {
+        self.shared
+            .peer(id)
+            .is_some_and(|peer| peer.routes.has_reverse_stream())
+    }
+
     /// Completes when [`Peers::connected_for`] has no result.
     pub async fn disconnected(&self, id: MemberId) {
         if let Some(peer) = self.shared.peer(id) {

@@ -137,6 +137,12 @@ impl Peers {
         self.quorate.outdated(id)
     }
 
+    /// Returns whether the member is connected, or has opened a stream to this one.
+    pub fn has_contact(&self, id: MemberId) -> bool {
+        let etcd_calls = self.etcd(id).is_some_and(|(_, member)| member.has_stream());
+        self.connected_for(id).is_some() || etcd_calls || self.quorate.is_called_by(id)
+    }
+
     /// Subscribes to new connections to members that run Quorate.
     pub fn connections(&self) -> tokio::sync::watch::Receiver<()> {
         self.quorate.connections()

@@ -265,7 +265,8 @@ impl RemoteMember {
         }
     }
 
-    fn has_stream(&self) -> bool {
+    /// Returns whether the member has opened a stream to this one.
+    pub(crate) fn has_stream(&self) -> bool {
         let streams = self.streams.lock();
         streams.append.is_some() || streams.message.is_some()
     }

@@ -30,6 +30,8 @@ pub enum ChangeKind {
 pub enum Change {
     /// Adds a voter or learner.
     Add(Member),
+    /// Lists a voter that does not count until it is added. If its ID is that of a member, this is an update, as in etcd.
+    AddPending(Member),
     /// Promotes a learner to voter.
     Promote(MemberId),
     /// Removes a member permanently.
@@ -42,8 +44,17 @@ impl Change {
     /// Returns the id of the changed member.
     pub fn member(&self) -> MemberId {
         match self {
-            Change::Add(member) => member.id,
+            Change::Add(member) | Change::AddPending(member) => member.id,
             Change::Promote(id) | Change::Remove(id) | Change::Update(id, _) => *id,
+        }
+    }
+
+    /// Returns the peer URLs that the change sets.
+    pub fn peer_urls(&self) -> Option<&[String]> {
+        match self {
+            Change::Add(member) | Change::AddPending(member) => Some(&member.peer_urls),
+            Change::Update(_, urls) => Some(urls),
+            Change::Promote(_) | Change::Remove(_) => None,
         }
     }
 
@@ -53,15 +64,19 @@ impl Change {
             Change::Add(member) if member.is_learner => ChangeKind::AddLearner,
             Change::Add(_) | Change::Promote(_) => ChangeKind::AddVoter,
             Change::Remove(_) => ChangeKind::Remove,
-            Change::Update(..) => ChangeKind::Update,
+            Change::Update(..) | Change::AddPending(_) => ChangeKind::Update,
         }
     }
 
     /// Encodes the context of the conf change: etcd's JSON, empty for a removal.
     pub fn encode(&self) -> Bytes {
-        let context = |member, is_promote| Context { member, is_promote };
+        let context = |member, is_promote| Context {
+            member,
+            is_promote,
+            is_pending: matches!(self, Change::AddPending(_)),
+        };
         let context = match self {
-            Change::Add(member) => context(member.clone(), None),
+            Change::Add(member) | Change::AddPending(member) => context(member.clone(), None),
             Change::Promote(id) => context(Member::unnamed(*id, Vec::new()), Some(true)),
             Change::Update(id, peer_urls) => context(Member::unnamed(*id, peer_urls.clone()), None),
             Change::Remove(_) => return Bytes::new(),
@@ -84,6 +99,9 @@ impl Change {
             )));
         }
         match kind {
+            ChangeKind::Update if context.is_pending => {
+                Ok(Change::AddPending(Member::unnamed(member, found.peer_urls)))
+            }
             ChangeKind::Update => Ok(Change::Update(member, found.peer_urls)),
             ChangeKind::AddVoter if context.is_promote == Some(true) => Ok(Change::Promote(member)),
             _ if found.is_learner != (kind == ChangeKind::AddLearner) => Err(Error::CorruptChange(format!(
@@ -94,13 +112,15 @@ impl Change {
     }
 }
 
-/// etcd's JSON: a member, and an additional field for a promotion.
+/// etcd's JSON: a member, and an additional field for a promotion. Only Quorate knows `isPending`.
 #[derive(Serialize, Deserialize)]
 struct Context {
     #[serde(flatten)]
     member: Member,
     #[serde(rename = "isPromote", default, skip_serializing_if = "Option::is_none")]
     is_promote: Option<bool>,
+    #[serde(rename = "isPending", default, skip_serializing_if = "std::ops::Not::not")]
+    is_pending: bool,
 }
 
 #[cfg(test)]
@@ -134,6 +154,11 @@ mod tests {
                 r#"{"id":7,"peerURLs":["http://a:1"],"isLearner":true,"name":"m"}"#,
             ),
             (Change::Remove(MemberId(7)), ChangeKind::Remove, ""),
+            (
+                Change::AddPending(Member::unnamed(MemberId(7), vec!["http://a:1".into()])),
+                ChangeKind::Update,
+                r#"{"id":7,"peerURLs":["http://a:1"],"isPending":true}"#,
+            ),
         ] {
             assert_eq!(change.kind(), kind);
             assert_eq!(change.encode(), context);

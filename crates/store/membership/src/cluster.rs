@@ -1,6 +1,7 @@
 //! Replicated state of the cluster membership.
 
 use crate::id::cluster_id;
+use crate::pending::PendingVoters;
 use crate::rows::{self, Stored};
 use crate::{Change, Downgrade, Error, InitialCluster, Member, Row, SiteChange, Version};
 use bytes::Bytes;
@@ -13,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Cluster {
     id: ClusterId,
     members: BTreeMap<MemberId, Member>,
+    pending: PendingVoters,
     removed: BTreeSet<MemberId>,
     /// The members that a site change has named. They stay after a removal, which earlier versions may apply too.
     site_members: BTreeSet<MemberId>,
@@ -26,6 +28,7 @@ impl Cluster {
         Cluster {
             id,
             members: BTreeMap::new(),
+            pending: PendingVoters::default(),
             removed: BTreeSet::new(),
             site_members: BTreeSet::new(),
             version: None,
@@ -112,7 +115,15 @@ impl Cluster {
             match &key[..] {
                 rows::VERSION => cluster.version = Some(rows::decode_version(&value)?),
                 rows::DOWNGRADE => cluster.downgrade = rows::decode_downgrade(&value)?,
-                key => cluster.site_members.extend(rows::decode_site_member(key)),
+                key => {
+                    cluster.site_members.extend(rows::decode_site_member(key));
+                    let voter = rows::decode_pending_voter(key, &value)?;
+                    // An earlier version leaves the row when it applies the addition.
+                    let is_pending =
+                        |voter: &Member| cluster.check(&Change::Add(voter.clone()), None).is_ok();
+                    let voter = voter.filter(is_pending);
+                    cluster.pending.0.extend(voter.map(|voter| (voter.id, voter)));
+                }
             }
         }
         Ok(cluster)
@@ -133,6 +144,7 @@ impl Cluster {
             .chain(version)
             .chain(downgrade)
             .chain(sites)
+            .chain(self.pending_voters().map(rows::pending_voter))
             .collect()
     }
 
@@ -144,6 +156,18 @@ impl Cluster {
     /// Returns all members, ordered by id.
     pub fn members(&self) -> impl ExactSizeIterator<Item = &Member> {
         self.members.values()
+    }
+
+    /// Returns the voters that do not count until their first contact, ordered by id. They are not members yet.
+    pub fn pending_voters(&self) -> impl Iterator<Item = &Member> {
+        self.pending.0.values()
+    }
+
+    /// Returns the members and the pending voters, ordered by id: the list for clients and for members that join.
+    pub fn listed(&self) -> impl Iterator<Item = &Member> {
+        let mut listed = Vec::from_iter(self.members().chain(self.pending_voters()));
+        listed.sort_unstable_by_key(|member| member.id);
+        listed.into_iter()
     }
 
     /// Returns the voting members, ordered by id.
@@ -208,6 +232,9 @@ impl Cluster {
         }
         let existing = self.members.get(&id);
         match (change, existing) {
+            (_, None) if id.0 != 0 && self.pending.is_subject_of(change) => {
+                self.check_urls_free(id, change.peer_urls().unwrap_or_default())
+            }
             (Change::Add(_), Some(_)) => Err(Rejection::MemberExists),
             // raft uses 0 for "no member".
             (Change::Add(_), None) if id.0 == 0 => Err(Rejection::MemberExists),
@@ -227,13 +254,15 @@ impl Cluster {
                 Err(Rejection::MemberNotEnoughStarted)
             }
             (Change::Remove(_), Some(_)) => Ok(()),
-            (Change::Update(_, urls), Some(_)) => self.check_urls_free(id, urls),
+            (Change::Update(_, urls) | Change::AddPending(Member { peer_urls: urls, .. }), Some(_)) => {
+                self.check_urls_free(id, urls)
+            }
         }
     }
 
     fn check_urls_free(&self, id: MemberId, urls: &[String]) -> Result<(), Rejection> {
         let mut others = self.members.values().filter(|member| member.id != id);
-        match others.any(|member| member.peer_urls.iter().any(|url| urls.contains(url))) {
+        match others.any(|member| member.has_any_url(urls)) {
             true => Err(Rejection::PeerUrlExists),
             false => Ok(()),
         }
@@ -246,6 +275,9 @@ impl Cluster {
     pub fn apply(&mut self, change: &Change, learners_max: Option<usize>) -> Result<Vec<Row>, Rejection> {
         self.check(change, learners_max)?;
         let id = change.member();
+        if !self.members.contains_key(&id) && self.pending.is_subject_of(change) {
+            return Ok(self.pending.apply(change));
+        }
         let changed = match change {
             Change::Add(member) => self.members.entry(id).or_insert_with(|| member.clone()),
             Change::Remove(_) => {
@@ -258,13 +290,15 @@ impl Cluster {
                 member.is_learner = false;
                 member
             }
-            Change::Update(_, urls) => {
+            Change::Update(_, urls) | Change::AddPending(Member { peer_urls: urls, .. }) => {
                 let member = self.members.get_mut(&id).ok_or(Rejection::MemberNotFound)?;
                 member.peer_urls.clone_from(urls);
                 member
             }
         };
-        Ok(vec![rows::member(changed)])
+        let mut rows = vec![rows::member(changed)];
+        rows.extend(self.pending.give_way_to(changed));
+        Ok(rows)
     }
 
     /// Like [`Cluster::apply`], for a site change. The limit for learners does not apply, because no member is added.

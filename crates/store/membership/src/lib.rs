@@ -16,6 +16,7 @@ mod join;
 mod member;
 #[doc(hidden)]
 pub mod next_revision;
+mod pending;
 mod replacement;
 mod rows;
 mod strict_reconfig;

@@ -67,6 +67,11 @@ impl Member {
         !self.name.is_empty()
     }
 
+    /// Returns whether one of `urls` is a peer URL of this member.
+    pub fn has_any_url(&self, urls: &[String]) -> bool {
+        self.peer_urls.iter().any(|url| urls.contains(url))
+    }
+
     /// Converts the member to its protobuf message.
     pub fn to_pb(&self) -> pb::Member {
         pb::Member {

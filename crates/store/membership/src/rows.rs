@@ -2,6 +2,8 @@
 //!
 //! `cluster/site-member/`, followed by an ID (8 bytes), is an empty row. It says that a switch or a promotion has named
 //! this member, which is therefore a replica whenever it is a learner.
+//!
+//! `cluster/pending-voter/`, followed by an ID, has a pending voter in the form of a member.
 
 use crate::{Downgrade, Error, Member, Version};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -38,6 +40,8 @@ pub(crate) const VERSION: &[u8] = b"cluster/version";
 pub(crate) const DOWNGRADE: &[u8] = b"cluster/downgrade";
 /// Prefix of the rows of the members that a site change has named. Earlier versions ignore them.
 const SITE_MEMBER: &[u8] = b"cluster/site-member/";
+/// Prefix of the rows of pending voters. Earlier versions ignore them.
+const PENDING_VOTER: &[u8] = b"cluster/pending-voter/";
 
 pub(crate) fn member(member: &Member) -> Row {
     row(RowFamily::Members, key(MEMBER, member.id), Some(json(member)))
@@ -63,6 +67,30 @@ pub(crate) fn decode_site_member(key: &[u8]) -> Option<MemberId> {
     Some(MemberId(u64::from_be_bytes(
         key.strip_prefix(SITE_MEMBER)?.try_into().ok()?,
     )))
+}
+
+pub(crate) fn pending_voter(voter: &Member) -> Row {
+    Row {
+        value: Some(json(voter)),
+        ..no_pending_voter(voter.id)
+    }
+}
+
+pub(crate) fn no_pending_voter(id: MemberId) -> Row {
+    row(
+        RowFamily::Meta,
+        [PENDING_VOTER, &id.0.to_be_bytes()].concat().into(),
+        None,
+    )
+}
+
+/// Returns `None` for a row of another kind.
+pub(crate) fn decode_pending_voter(key: &[u8], value: &[u8]) -> Result<Option<Member>, Error> {
+    if !key.starts_with(PENDING_VOTER) {
+        return Ok(None);
+    }
+    let corrupt = |_| Error::CorruptRow(format!("unreadable pending voter under key {key:02x?}"));
+    serde_json::from_slice(value).map(Some).map_err(corrupt)
 }
 
 pub(crate) fn version(version: Version) -> Row {

@@ -25,7 +25,7 @@ impl Cluster {
         let started = self.started_voters(None);
         // A cluster of one started member may always grow. This is also how a cluster restored from a single survivor
         // grows again.
-        let first_growth = started == 1 && voters == 1;
+        let first_growth = started == 1 && voters == 1 && self.pending_voters().next().is_none();
         if !member.is_learner && !first_growth && started < quorum(voters + 1) {
             return Err(Rejection::MemberNotEnoughStarted);
         }
@@ -36,9 +36,18 @@ impl Cluster {
         Ok(())
     }
 
+    /// Returns whether `up` of the present voters are still a quorum after another one is added.
+    pub fn keeps_quorum_with_new_voter(&self, up: usize) -> bool {
+        up >= quorum(self.voters().count() + 1)
+    }
+
     /// Checks that removing a member keeps a quorum.
     pub fn may_remove(&self, id: MemberId, connections: &QuorumCheck<'_>) -> Result<(), Rejection> {
-        if self.member(id).is_some_and(|member| member.is_learner) {
+        if self
+            .learners()
+            .chain(self.pending_voters())
+            .any(|member| member.id == id)
+        {
             return Ok(());
         }
         let remaining = self.voters().filter(|member| member.id != id).count();

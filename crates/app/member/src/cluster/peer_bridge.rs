@@ -155,6 +155,10 @@ impl node::Peers for PeerClient {
         self.peers.connected_for(member)
     }
 
+    fn has_contact(&self, member: MemberId) -> bool {
+        self.peers.has_contact(member)
+    }
+
     fn has_etcd_members(&self) -> bool {
         self.peers.etcd_members() > 0
     }
@@ -435,7 +439,7 @@ impl peer::Requests for PeerRequestHandler {
 
     fn members(&self) -> Vec<pb::Member> {
         self.get()
-            .map(|node| node.cluster().members().map(|member| member.to_pb()).collect())
+            .map(|node| node.cluster().listed().map(|member| member.to_pb()).collect())
             .unwrap_or_default()
     }
 

@@ -100,12 +100,12 @@ impl MemberList {
     /// Returns the members in `cluster`. Until this member has applied its own addition, the list includes those given
     /// at bootstrap: a new member must reach the others to receive the log.
     pub fn new(cluster: &Cluster, applied: LogIndex, own: MemberId, initial: &[pb::Member]) -> MemberList {
-        let mut members: Vec<pb::Member> = cluster.members().map(membership::Member::to_pb).collect();
+        let mut members: Vec<pb::Member> = cluster.listed().map(membership::Member::to_pb).collect();
         let is_joining = cluster.member(own).is_none() || applied.0 < initial.len() as u64;
         if is_joining {
             let unknown = initial
                 .iter()
-                .filter(|member| cluster.member(MemberId(member.id)).is_none());
+                .filter(|member| cluster.listed().all(|known| known.id.0 != member.id));
             members.extend(unknown.cloned());
             members.retain(|member| !cluster.is_removed(MemberId(member.id)));
         }

@@ -249,6 +249,13 @@ impl NodeStateMachine {
                 format!("add learner {} at {}", member.id, member.peer_urls.join(","))
             }
             Change::Add(member) => format!("add voter {} at {}", member.id, member.peer_urls.join(",")),
+            Change::AddPending(voter) => {
+                format!(
+                    "add voter {} at {} after its first contact",
+                    voter.id,
+                    voter.peer_urls.join(",")
+                )
+            }
             Change::Promote(id) => format!("promote {id}"),
             Change::Remove(id) => format!("remove {id}"),
             Change::Update(id, urls) => format!("move {id} to {}", urls.join(",")),

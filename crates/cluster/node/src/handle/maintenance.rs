@@ -183,6 +183,7 @@ impl Handle {
         let changes_sites = !self.node.options.keep_cluster_version;
         names.extend(changes_sites.then(|| Capability::SiteChanges.name().to_owned()));
         names.push(Capability::Raise.name().to_owned());
+        names.push(Capability::PendingVoters.name().to_owned());
         names.extend(self.is_replica().then(|| REPLICA.to_owned()));
         names
     }

@@ -34,7 +34,7 @@ impl Handle {
         Ok(())
     }
 
-    /// Adds a voter or a learner.
+    /// Adds a voter or a learner. A voter that the quorum would depend on counts only after its first contact.
     pub async fn member_add(
         &self,
         peer_urls: Vec<String>,
@@ -48,7 +48,11 @@ impl Handle {
         if self.node.options.strict_reconfig_check {
             self.check_quorum(|quorum| self.cluster().may_add(&member, quorum))?;
         }
-        self.change(Change::Add(member)).await
+        self.check_pending_urls(None, &member.peer_urls)?;
+        match !learner && self.new_voter_must_wait().await {
+            true => self.change(Change::AddPending(member)).await,
+            false => self.change(Change::Add(member)).await,
+        }
     }
 
     /// Removes a member.
@@ -70,7 +74,17 @@ impl Handle {
     ) -> Result<MemberChange> {
         self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
+        self.check_pending_urls(Some(id), &peer_urls)?;
         self.change(Change::Update(id, peer_urls)).await
+    }
+
+    /// Rejects the URLs of another pending voter, which the log would let a member take.
+    fn check_pending_urls(&self, own: Option<MemberId>, urls: &[String]) -> Result<(), Rejection> {
+        let is_taken_by = |voter: &Member| Some(voter.id) != own && voter.has_any_url(urls);
+        match self.cluster().pending_voters().any(is_taken_by) {
+            true => Err(Rejection::PeerUrlExists),
+            false => Ok(()),
+        }
     }
 
     /// Promotes a learner to voter. Any member accepts the request; the leader decides. `token` is the caller's.
@@ -110,8 +124,8 @@ impl Handle {
                 other => other,
             })?;
         let cluster = self.cluster();
-        let member = cluster.member(id).ok_or(Rejection::MemberNotFound)?;
-        if !member.is_learner {
+        let member = cluster.listed().find(|member| member.id == id);
+        if !member.ok_or(Rejection::MemberNotFound)?.is_learner {
             return Err(Rejection::MemberNotLearner.into());
         }
         let status = self.node.engine.status();
@@ -164,7 +178,7 @@ impl Handle {
     }
 
     pub(super) fn list_members(&self) -> Vec<pb::Member> {
-        self.cluster().members().map(Member::to_pb).collect()
+        self.cluster().listed().map(Member::to_pb).collect()
     }
 
     fn check_quorum(

@@ -9,6 +9,7 @@ mod leases;
 pub(crate) mod maintenance;
 pub(crate) mod members;
 pub(crate) mod pending_calls;
+pub(crate) mod pending_voters;
 pub(crate) mod proposal;
 pub(crate) mod replacement;
 pub(crate) mod sites;

@@ -134,6 +134,11 @@ pub trait Peers: Send + Sync + 'static {
     /// Returns for how long the member has been connected without interruption; `None` if it is not connected.
     fn connected_for(&self, member: MemberId) -> Option<Duration>;
 
+    /// Returns whether a running process with the member's ID is connected, in either direction.
+    fn has_contact(&self, member: MemberId) -> bool {
+        self.connected_for(member).is_some()
+    }
+
     /// Returns whether another member is known to run etcd.
     fn has_etcd_members(&self) -> bool {
         false

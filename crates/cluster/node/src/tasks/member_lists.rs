@@ -100,7 +100,7 @@ async fn compare_until_equal(node: &NodeInner) {
         pause = PAUSE_MAX.min(pause + 1);
         sleep(pause * node.options.election_timeout).await;
         let cluster = node.state.cluster();
-        let own: Ids = cluster.members().map(|member| member.id).collect();
+        let own: Ids = cluster.listed().map(|member| member.id).collect();
         let mut lists = Vec::new();
         for voter in cluster.voters() {
             if voter.id == node.member {

@@ -198,7 +198,7 @@ fn check_conf_change(data: Bytes) -> Result<(), Reason> {
     let change = Change::decode(kind, MemberId(step.member), &change.context)
         .map_err(|_| "configuration change with an invalid context")?;
     let urls = match &change {
-        Change::Add(member) => &member.peer_urls,
+        Change::Add(member) | Change::AddPending(member) => &member.peer_urls,
         Change::Update(_, urls) => urls,
         Change::Promote(_) | Change::Remove(_) => return Ok(()),
     };

@@ -33,6 +33,12 @@ async fn one_of_two(election_timeout: Duration) -> Server {
         is_learner: false,
     };
     server.cluster().await.member_add(second).await.unwrap();
+    within(async {
+        while server.node.cluster().voters().count() < 2 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    })
+    .await;
     server
 }
 

@@ -221,6 +221,11 @@ impl Peers for NoPeers {
         None
     }
 
+    /// A new voter calls once and is never heard of again, so tests can lose the quorum by adding one.
+    fn has_contact(&self, _: MemberId) -> bool {
+        true
+    }
+
     fn members_changed(&self, _: &[pb::Member]) {}
 }
 

@@ -132,7 +132,7 @@ impl Membership {
                     self.removed.insert(id);
                 }
             }
-            Change::Update(_, urls) => {
+            Change::Update(_, urls) | Change::AddPending(Member { peer_urls: urls, .. }) => {
                 let mut others = self.members.values().filter(|member| member.id != id);
                 if !others.any(|member| member.peer_urls.iter().any(|url| urls.contains(url))) {
                     self.members

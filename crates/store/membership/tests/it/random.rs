@@ -69,6 +69,33 @@ proptest! {
         }
     }
 
+    /// Fault: etcd and 0.6, which take a pending voter for the update of an unknown member, get other members.
+    #[test]
+    fn pending_voters_change_no_member(changes in prop::collection::vec((change(), any::<bool>()), 1..60)) {
+        let (mut cluster, mut other) = (Cluster::new(ClusterId(1)), Cluster::new(ClusterId(1)));
+        let mut rows: [BTreeMap<Bytes, Bytes>; 2] = Default::default();
+        for (change, is_pending) in changes {
+            let (own, theirs) = match change {
+                Change::Add(voter) if is_pending && !voter.is_learner => {
+                    (Change::AddPending(voter.clone()), Change::Update(voter.id, voter.peer_urls))
+                }
+                change => (change.clone(), change),
+            };
+            let _ = other.apply(&theirs, Some(1));
+            for row in cluster.apply(&own, Some(1)).unwrap_or_default() {
+                let family = &mut rows[usize::from(row.family == RowFamily::Meta)];
+                match row.value {
+                    Some(value) => family.insert(row.key, value),
+                    None => family.remove(&row.key),
+                };
+            }
+            prop_assert!(cluster.members().eq(other.members()) && cluster.removed().eq(other.removed()));
+            prop_assert_eq!(&Cluster::load(ClusterId(1), rows[0].clone(), rows[1].clone()).unwrap(), &cluster);
+            let ids = BTreeSet::from_iter(cluster.listed().map(|member| member.id));
+            prop_assert_eq!(ids.len(), cluster.listed().count());
+        }
+    }
+
     #[test]
     fn decoding_arbitrary_bytes_does_not_panic(key: Vec<u8>, value: Vec<u8>) {
         let row = (Bytes::from(key), Bytes::from(value.clone()));

@@ -311,7 +311,7 @@ impl Operator<'_> {
     pub(super) fn listed(&self, host: usize, other: usize) -> Option<membership::Member> {
         let cluster = self.sim.hosts[host].node()?.cluster();
         cluster
-            .members()
+            .listed()
             .find(|it| it.peer_urls.contains(&self.sim.hosts[other].url))
             .cloned()
     }

@@ -54,14 +54,14 @@ impl Operator<'_> {
             return Ok(None);
         };
         let added = cluster
-            .members()
+            .listed()
             .find(|it| it.peer_urls.contains(&self.sim.hosts[new].url) && it.name.is_empty());
         if added.is_some() {
             let flags = &mut self.sim.hosts[new].flags;
             (flags.name, flags.force, flags.is_existing) = (format!("h{new}"), false, true);
             flags.is_replica = false;
             let listed: Vec<usize> = cluster
-                .members()
+                .listed()
                 .filter_map(|it| self.sim.host_at(&it.peer_urls))
                 .collect();
             self.sim.hosts[new].flags.initial_cluster = initial_cluster(listed);

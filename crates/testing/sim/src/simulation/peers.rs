@@ -34,7 +34,7 @@ impl Simulation {
         let connected = process
             .node
             .cluster()
-            .members()
+            .listed()
             .filter_map(|member| since(member.id.0))
             .collect();
         if let Some(process) = &mut self.hosts[from].process {
@@ -47,7 +47,7 @@ impl Simulation {
         let (sender, node) = self.hosts[from].member.as_ref().zip(self.hosts[from].node())?;
         let (cluster, own, id) = (node.cluster(), &sender.started, node.member_id());
         let listed = cluster
-            .members()
+            .listed()
             .chain(&own.members)
             .find(|member| member.id.0 == to);
         let dialed = listed.and_then(|member| self.host_at(&member.peer_urls));

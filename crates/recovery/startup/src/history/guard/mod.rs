@@ -139,7 +139,12 @@ impl Guard {
         // A member that joins passes through earlier lists, which lack itself and perhaps all present members.
         let id = MemberId(self.own.record().member);
         if view.cluster.member(id).is_some() || view.cluster.is_removed(id) {
-            let members: Vec<Member> = view.cluster.members().cloned().collect();
+            // A pending voter must find itself in the list, but does not count.
+            let entry = |member: &Member| Member {
+                is_learner: member.is_learner || view.cluster.member(member.id).is_none(),
+                ..member.clone()
+            };
+            let members: Vec<Member> = view.cluster.listed().map(entry).collect();
             // The last response from the address of an added member is from a process before it.
             for added in members
                 .iter()
