@@ -325,7 +325,7 @@ watch-progress-notify-interval: 0s
 socket-options:
   # Let multiple processes listen on the same port.
   reuse-port: false
-# Feature gates to enable or disable, such as "CompactHashCheck=true,LeaseCheckpoint=true".
+# Feature gates to enable or disable, such as "CompactHashCheck=true,InitialCorruptCheck=true".
 feature-gates: ""
 
 # --- Consistency checks -----------------------------------------------------------------------------------------------

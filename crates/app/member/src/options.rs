@@ -99,7 +99,7 @@ pub fn node_options(
             ring_bytes_max: (memory / 64).min(watch::Options::default().ring_bytes_max),
             ..watch::Options::default()
         },
-        lease_checkpoints: config.features.is_enabled("LeaseCheckpoint"),
+        lease_checkpoint_interval: std::time::Duration::from_secs(10),
         version: ETCD_VERSION.to_owned(),
         tokens,
         bcrypt_cost: config.bcrypt_cost,

@@ -102,6 +102,8 @@ pub use integrity::{IntegrityBug, OverlapBug};
 #[doc(hidden)]
 pub use jobs::job::WakeupBug;
 pub use lease::Handover as LeaseHandover;
+#[doc(hidden)]
+pub use leases::checkpoints::LongLeaseBug;
 pub use lifecycle::backlog::StopBug;
 pub use lifecycle::lost_writes::RecoveryBug;
 pub use lifecycle::single_threaded::SingleThreadedNode;

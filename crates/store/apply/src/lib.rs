@@ -26,6 +26,6 @@ pub use applied_state::{AppliedState, LeaseKeys};
 pub use entry::decode_entry;
 pub use error::Error;
 pub use meta::ConsistentIndex;
-pub use state_machine::{ApplyResult, Options, StateMachine, hidden_index, load_cluster};
+pub use state_machine::{ApplyResult, Options, StateMachine, hidden_index, load_cluster, stores_checkpoints};
 pub use terms::load_lineage;
 pub use write::{ApplyStats, Client};

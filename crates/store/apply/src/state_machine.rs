@@ -23,8 +23,12 @@ use std::ops::Bound;
 use std::sync::Arc;
 use storage::{Backend, ColumnFamily, Snapshot};
 
-/// First cluster version in which members store the remaining TTLs of leases.
-const STORES_CHECKPOINTS: Version = Version::new(3, 6);
+/// Returns whether all members store the remaining TTLs of leases. An etcd before 3.6 does not by default.
+pub fn stores_checkpoints(cluster: &Cluster) -> bool {
+    cluster
+        .version()
+        .is_some_and(|version| version >= Version::new(3, 6))
+}
 
 /// Key of the row in `meta` with the index of the last entry that some members, or any new one, must not receive.
 const HIDDEN_INDEX: &[u8] = b"hidden_index";
@@ -269,6 +273,7 @@ impl StateMachine {
     #[doc(hidden)]
     pub fn note_fork(&mut self) {
         self.writer.note_fork();
+        self.state.lessor.lock().forget_checkpoints();
     }
 
     /// Like [`StateMachine::change_members`], for a site change. One that raises the revision must be alone in its batch.
@@ -284,6 +289,7 @@ impl StateMachine {
             Err(rejection) => return self.skip(index, term).map(|()| Err(rejection)),
         };
         if let SiteChange::RaiseRevision(_, lowest) = change {
+            self.state.lessor.lock().forget_checkpoints();
             let revision = SiteChange::raised(self.writer.revision(), lowest);
             self.writer
                 .import_position(revision, revision)
@@ -324,6 +330,17 @@ impl StateMachine {
         self.applied
             .store(self.writer.batch(), self.configuration_changed);
         let terms = self.terms.store(self.writer.batch(), &self.applied);
+        for (key, value) in self
+            .state
+            .lessor
+            .lock()
+            .take_checkpoint_rows(self.applied.index.0)
+        {
+            match value {
+                Some(value) => self.writer.batch().put(ColumnFamily::Meta, key, value),
+                None => self.writer.batch().delete(ColumnFamily::Meta, key),
+            }
+        }
         failpoint::point!("commitAfterPreCommitHook");
         failpoint::point!("beforeCommit");
         let changes = self.writer.commit().map_err(Error::Keys)?;
@@ -351,6 +368,9 @@ impl StateMachine {
                 found: index.0,
                 applied: self.applied.index.0,
             });
+        }
+        if term != self.applied.term {
+            self.state.lessor.lock().begin_term();
         }
         self.terms.push(&self.applied, term.0, request);
         self.applied.index = index;
@@ -422,9 +442,13 @@ impl StateMachine {
             Request::Alarm(alarm) => Ok(self.alarm(alarm)),
             Request::ClusterVersionSet(request) => {
                 let rows = self.cluster.apply_version(request);
+                if !stores_checkpoints(&self.cluster) {
+                    self.state.lessor.lock().forget_checkpoints();
+                }
                 Ok(self.done(rows))
             }
             Request::ClusterMemberAttrSet(request) => {
+                self.state.lessor.lock().suspect_etcd();
                 let rows = self.cluster.apply_attributes(request);
                 Ok(self.done(rows))
             }
@@ -480,7 +504,10 @@ impl StateMachine {
     }
 
     fn grant(&mut self, request: &pb::LeaseGrantRequest) -> Result<Response, ApplyError> {
-        let lease = self.state.lessor.lock().grant(LeaseId(request.id), request.ttl)?;
+        let mut lessor = self.state.lessor.lock();
+        let lease = lessor.grant(LeaseId(request.id), request.ttl)?;
+        lessor.note_grant(lease.id, self.applied.index.0);
+        drop(lessor);
         let (key, value) = (rows::lease_key(lease.id), rows::lease_value(&lease));
         self.writer.batch().put(ColumnFamily::Lease, key, value);
         self.stats.leases_granted += 1;
@@ -504,21 +531,12 @@ impl StateMachine {
     }
 
     fn checkpoint(&mut self, request: &pb::LeaseCheckpointRequest) -> Response {
-        let mut lessor = self.state.lessor.lock();
-        // An etcd before 3.6 does not store checkpoints by default.
-        let stores = self
-            .cluster
-            .version()
-            .is_some_and(|version| version >= STORES_CHECKPOINTS);
-        for checkpoint in &request.checkpoints {
-            // The lease may have been revoked meanwhile.
-            let lease = lessor.checkpoint(LeaseId(checkpoint.id), checkpoint.remaining_ttl);
-            if let Some(lease) = lease.filter(|_| stores) {
-                let (key, value) = (rows::lease_key(lease.id), rows::lease_value(&lease));
-                self.writer.batch().put(ColumnFamily::Lease, key, value);
-            }
+        let stores = stores_checkpoints(&self.cluster);
+        let changed = self.state.lessor.lock().apply_checkpoints(request, stores);
+        for lease in changed.iter().filter(|_| stores) {
+            let (key, value) = (rows::lease_key(lease.id), rows::lease_value(lease));
+            self.writer.batch().put(ColumnFamily::Lease, key, value);
         }
-        drop(lessor);
         Response::LeaseCheckpoint(pb::LeaseCheckpointResponse {
             header: self.header(),
         })
@@ -602,7 +620,7 @@ fn load(rows: &dyn Snapshot, options: &Options) -> Result<LoadedState, Error> {
         let (key, _) = cursor.next().map_err(|error| scan = Err(error)).ok()??;
         Some(Bytes::copy_from_slice(key))
     });
-    let lessor = Lessor::load(
+    let mut lessor = Lessor::load(
         options.lease.clone(),
         family(rows, ColumnFamily::Lease, &[])?,
         attachments,
@@ -617,6 +635,10 @@ fn load(rows: &dyn Snapshot, options: &Options) -> Result<LoadedState, Error> {
         }
     }
     let applied = ConsistentIndex::load(rows)?;
+    lessor.load_checkpoints(
+        &family(rows, ColumnFamily::Meta, lease::CHECKPOINT_PREFIX)?,
+        applied.index.0,
+    );
     Ok(LoadedState {
         lessor,
         auth,

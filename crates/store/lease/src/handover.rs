@@ -1,9 +1,9 @@
 //! Passes the remaining times of leases from a leader that leaves in order to its successor.
 //!
-//! A new leader cannot know when a lease was last renewed, so it gives each its full TTL. With regular restarts, a lease
-//! without renewals would never end. The previous leader does know. Its times hold for the leader of the next term
-//! only, because the leader of a term in between may have renewed any lease. They do not hold for a lease that the
-//! successor has renewed, or that was granted again under the same id.
+//! A new leader cannot know when a lease was last renewed, so it gives each its full TTL, unless it has a checkpoint.
+//! With regular restarts, a short lease without renewals would never end. The previous leader does know. Its times hold
+//! for the leader of the next term only, because the leader of a term in between may have renewed any lease. They do not
+//! hold for a lease that the successor has renewed, or that was granted again under the same id.
 //!
 //! The log has no entry for a handover, and losing one only lets leases live longer.
 
@@ -60,6 +60,12 @@ impl Lessor {
         let mut saved = self.saved.take().unwrap_or_default();
         let is_same = |id: &LeaseId| self.leases.get(id).is_some_and(|state| state.is_inherited);
         saved.leases.retain(|(id, _)| is_same(id));
+        if self.reign.is_none_or(|reign| reign.term != term) {
+            // The proposals of an earlier term are applied, or lost for good.
+            self.leases
+                .values_mut()
+                .for_each(|state| state.is_proposed = false);
+        }
         self.promote(now, extend);
         self.reign = Some(Reign {
             term,

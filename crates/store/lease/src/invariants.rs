@@ -34,7 +34,7 @@ impl Lessor {
         }
         let unscheduled: HashSet<_> = self.unscheduled.iter().copied().collect();
         let expiries: HashSet<_> = self.expiries.iter().collect();
-        let checkpoints: HashSet<_> = self.checkpoints.iter().collect();
+        let checkpoints: HashSet<_> = self.checkpoint_timers.iter().collect();
         for (id, state) in &self.leases {
             let (deadline, timer) = (state.deadline, state.expiry_timer);
             assert!(

@@ -21,7 +21,7 @@ pub enum Renewal {
     Renewed {
         /// Granted TTL in seconds.
         ttl: i64,
-        /// The stored checkpoint of this lease is now too low: propose one with 0, and respond only after it is
+        /// The stored checkpoint of this lease is now too low: propose one with 0, and renew again after it is
         /// applied. Otherwise a new leader would expire the lease too early.
         clear_checkpoint: bool,
     },
@@ -41,13 +41,4 @@ pub struct TimeToLive {
     pub granted: i64,
     /// Remaining time; zero if the lease has expired but is not revoked yet. `None` if this member is not leader.
     pub remaining: Option<Duration>,
-}
-
-/// Remaining TTL to be replicated.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Checkpoint {
-    /// Id of the lease.
-    pub id: LeaseId,
-    /// Remaining seconds, rounded up.
-    pub remaining_ttl: i64,
 }

@@ -22,6 +22,12 @@ pub(crate) struct LeaseState {
     pub expiry_timer: Nanos,
     /// Time of the current checkpoint timer.
     pub checkpoint_timer: Nanos,
+    /// Longest time between two renewals that this member has seen as leader.
+    pub longest_pause: Nanos,
+    /// Log index of the grant; 0 if the lease was loaded.
+    pub granted_at: u64,
+    /// This leader has proposed a checkpoint of the lease, which may not be applied yet.
+    pub is_proposed: bool,
     /// The lease is from before the promotion, and was not renewed since.
     pub is_inherited: bool,
     #[expect(
@@ -39,6 +45,9 @@ impl LeaseState {
             deadline: NEVER,
             expiry_timer: NEVER,
             checkpoint_timer: NEVER,
+            longest_pause: 0,
+            granted_at: 0,
+            is_proposed: false,
             is_inherited: false,
             keys: None,
         }

@@ -1,10 +1,11 @@
 //! The lessor: leases, their keys and their deadlines.
 
+use crate::checkpoints::{self, Checkpoints};
 use crate::handover::{Handover, Reign};
 use crate::lease_state::{LeaseState, key_bytes};
 use crate::timers::{NEVER, Nanos, TimerQueue, later, nanos, seconds};
 use crate::ttl::TTL_MAX;
-use crate::{Checkpoint, Error, Lease, Renewal, TimeToLive, rows};
+use crate::{Error, Lease, Renewal, TimeToLive, rows};
 use bytes::Bytes;
 use model::{LeaseId, Rejection};
 use std::collections::HashMap;
@@ -19,8 +20,8 @@ pub const SPREAD_PER_SECOND: usize = 750;
 /// Settings of a lessor.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Options {
-    /// Interval at which the remaining TTL of a lease is replicated, if the lease lives longer than that. `None` to
-    /// disable it: a new leader then gives every lease its full TTL again.
+    /// Time without a renewal after which a long lease gets a [checkpoint](Lessor::next_checkpoint). A lease is long if its
+    /// TTL is more than six times this. With `None`, a new leader gives every lease its full TTL again.
     pub checkpoint_interval: Option<Duration>,
     /// Time after which an expired lease that was not revoked is returned again.
     pub retry_interval: Duration,
@@ -51,13 +52,14 @@ impl Default for Options {
 /// * While not primary there are no timers, and only [`Lessor::hand_over`] reads the deadlines.
 #[derive(Debug)]
 pub struct Lessor {
-    options: Options,
+    pub(crate) options: Options,
     pub(crate) leases: HashMap<LeaseId, LeaseState>,
     pub(crate) primary: bool,
     /// Leases that were granted while primary and have no deadline yet.
     pub(crate) unscheduled: Vec<LeaseId>,
     pub(crate) expiries: TimerQueue,
-    pub(crate) checkpoints: TimerQueue,
+    pub(crate) checkpoint_timers: TimerQueue,
+    pub(crate) checkpoints: Checkpoints,
     pub(crate) reign: Option<Reign>,
     /// Handover from before the restart, until the next promotion.
     pub(crate) saved: Option<Handover>,
@@ -74,7 +76,8 @@ impl Lessor {
             primary: false,
             unscheduled: Vec::new(),
             expiries: TimerQueue::default(),
-            checkpoints: TimerQueue::default(),
+            checkpoint_timers: TimerQueue::default(),
+            checkpoints: Checkpoints::default(),
             reign: None,
             saved: None,
             keys_changed: false,
@@ -141,6 +144,7 @@ impl Lessor {
         keys.sort_unstable();
         self.key_bytes -= keys.iter().map(|key| key_bytes(key)).sum::<usize>();
         self.keys_changed |= !keys.is_empty();
+        self.checkpoints.remove(id);
         self.compact_timers();
         Ok(keys)
     }
@@ -189,7 +193,11 @@ impl Lessor {
     pub fn checkpoint(&mut self, id: LeaseId, remaining_ttl: i64) -> Option<Lease> {
         let state = self.leases.get_mut(&id)?;
         state.remaining_ttl = remaining_ttl.clamp(0, state.ttl);
-        Some(state.lease(id))
+        let lease = state.lease(id);
+        if self.checkpoints.remove(id) {
+            self.reconsider(id);
+        }
+        Some(lease)
     }
 
     /// Returns whether the lease exists.
@@ -236,7 +244,7 @@ impl Lessor {
         let mut deadlines: Vec<(Nanos, LeaseId)> = self
             .leases
             .iter()
-            .map(|(id, state)| (later(start, seconds(state.restart_ttl())), *id))
+            .map(|(id, state)| (later(start, self.checkpoints.time_left(*id, state)), *id))
             .collect();
         deadlines.sort_unstable();
         if deadlines.len() >= SPREAD_FROM {
@@ -248,9 +256,10 @@ impl Lessor {
 
         self.primary = true;
         self.reign = None;
+        self.checkpoints.start_clock(now);
         self.unscheduled.clear();
         self.expiries = TimerQueue::default();
-        self.checkpoints = TimerQueue::default();
+        self.checkpoint_timers = TimerQueue::default();
         for (deadline, id) in deadlines {
             if let Some(state) = self.leases.get_mut(&id) {
                 state.deadline = deadline;
@@ -258,7 +267,7 @@ impl Lessor {
                 state.checkpoint_timer = NEVER;
                 state.is_inherited = true;
                 self.expiries.set(deadline, id);
-                schedule_checkpoint(&mut self.checkpoints, &self.options, id, state, now);
+                checkpoints::schedule(&mut self.checkpoint_timers, &self.options, id, state, now);
             }
         }
     }
@@ -268,7 +277,7 @@ impl Lessor {
         self.primary = false;
         self.unscheduled = Vec::new();
         self.expiries = TimerQueue::default();
-        self.checkpoints = TimerQueue::default();
+        self.checkpoint_timers = TimerQueue::default();
     }
 
     /// Returns whether this member is primary.
@@ -291,6 +300,7 @@ impl Lessor {
         }
         let from = self.reign.map_or(now, |reign| reign.renewed_from(now));
         let ttl = seconds(state.ttl);
+        state.longest_pause = state.longest_pause.max(state.idle_time(now));
         state.deadline = state.deadline.clamp(later(now, ttl), later(from, ttl));
         state.is_inherited = false;
         // The extension and spreading at the promotion may have set the deadline and the timer later than this renewal.
@@ -300,10 +310,9 @@ impl Lessor {
         }
         let renewed = Renewal::Renewed {
             ttl: state.ttl,
-            clear_checkpoint: state.remaining_ttl > 0,
+            clear_checkpoint: state.has_checkpoint(),
         };
         debug_assert!(state.expiry_timer <= state.deadline);
-        schedule_checkpoint(&mut self.checkpoints, &self.options, id, state, now);
         self.compact_timers();
         renewed
     }
@@ -333,48 +342,11 @@ impl Lessor {
         expired
     }
 
-    /// Returns at most `max` remaining TTLs that are due to be replicated with a `LeaseCheckpoint` command.
-    pub fn checkpoints_due(&mut self, now: Duration, max: usize) -> Vec<Checkpoint> {
-        let now = nanos(now);
-        self.schedule_expiry(now);
-        let mut due = Vec::new();
-        while due.len() < max {
-            let Some((at, id)) = self.checkpoints.pop_due(now) else {
-                break;
-            };
-            let Some(state) = self
-                .leases
-                .get_mut(&id)
-                .filter(|state| state.checkpoint_timer == at)
-            else {
-                continue;
-            };
-            state.checkpoint_timer = NEVER;
-            let remaining = state.remaining(now);
-            if remaining == 0 {
-                continue;
-            }
-            let remaining_ttl = remaining.div_ceil(seconds(1)) as i64;
-            if remaining_ttl < state.ttl {
-                due.push(Checkpoint { id, remaining_ttl });
-            }
-            schedule_checkpoint(&mut self.checkpoints, &self.options, id, state, now);
-        }
-        due
-    }
-
-    /// Returns when [`Lessor::expired`] or [`Lessor::checkpoints_due`] may return something next; `None` if only
-    /// another event can cause that.
+    /// Returns when [`Lessor::expired`] may return something next; `None` if only another event can cause that.
     pub fn next_wakeup(&mut self, now: Duration) -> Option<Duration> {
         self.schedule_expiry(nanos(now));
         self.postpone_renewed();
-        let next = self
-            .expiries
-            .next()
-            .into_iter()
-            .chain(self.checkpoints.next())
-            .min();
-        next.map(Duration::from_nanos)
+        self.expiries.next().map(Duration::from_nanos)
     }
 
     /// Returns the time to live of a lease; `None` for an unknown one, for which clients get TTL -1.
@@ -404,7 +376,7 @@ impl Lessor {
 
     /// Returns the number of timers including stale ones, as a measure of memory.
     pub fn timers(&self) -> usize {
-        self.expiries.len() + self.checkpoints.len()
+        self.expiries.len() + self.checkpoint_timers.len()
     }
 
     /// Moves the next timers to the deadlines of their leases, which renewals have extended. Otherwise each of them would
@@ -424,7 +396,7 @@ impl Lessor {
     }
 
     /// Sets the deadlines of leases that were granted since the last call.
-    fn schedule_expiry(&mut self, now: Nanos) {
+    pub(crate) fn schedule_expiry(&mut self, now: Nanos) {
         if !self.primary {
             return;
         }
@@ -436,7 +408,7 @@ impl Lessor {
             state.deadline = later(now, seconds(state.ttl));
             state.expiry_timer = state.deadline;
             self.expiries.set(state.expiry_timer, id);
-            schedule_checkpoint(&mut self.checkpoints, &self.options, id, state, now);
+            checkpoints::schedule(&mut self.checkpoint_timers, &self.options, id, state, now);
         }
     }
 
@@ -446,25 +418,8 @@ impl Lessor {
         self.expiries.compact(leases.len(), |at, id| {
             leases.get(&id).is_some_and(|state| state.expiry_timer == at)
         });
-        self.checkpoints.compact(leases.len(), |at, id| {
+        self.checkpoint_timers.compact(leases.len(), |at, id| {
             leases.get(&id).is_some_and(|state| state.checkpoint_timer == at)
         });
-    }
-}
-
-fn schedule_checkpoint(
-    timers: &mut TimerQueue,
-    options: &Options,
-    id: LeaseId,
-    state: &mut LeaseState,
-    now: Nanos,
-) {
-    let Some(interval) = options.checkpoint_interval else {
-        return;
-    };
-    let interval = nanos(interval).max(1);
-    if state.checkpoint_timer == NEVER && state.remaining(now) > interval {
-        state.checkpoint_timer = now.saturating_add(interval);
-        timers.set(state.checkpoint_timer, id);
     }
 }

@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+mod checkpoints;
 mod error;
 mod handover;
 mod invariants;
@@ -11,8 +12,9 @@ pub mod rows;
 mod timers;
 mod ttl;
 
+pub use checkpoints::{CHECKPOINT_PREFIX, Checkpoint, CheckpointBug};
 pub use error::Error;
 pub use handover::{Handover, HandoverBug};
-pub use lease::{Checkpoint, Lease, Renewal, TimeToLive};
+pub use lease::{Lease, Renewal, TimeToLive};
 pub use lessor::{Lessor, Options, SPREAD_FROM, SPREAD_PER_SECOND};
 pub use ttl::{TTL_MAX, raise_ttl, ttl_min};

@@ -35,7 +35,7 @@ pub struct SimConfig {
     pub ring_revisions: usize,
     /// Responses that can be queued on a watch stream.
     pub watch_queue: usize,
-    /// Lease checkpoints are enabled.
+    /// The interval of checkpoints is so short that leases of three seconds count as long.
     pub lease_checkpoints: bool,
     /// Size of a WAL segment.
     pub segment_bytes: u64,
@@ -255,6 +255,8 @@ impl SimConfig {
             loss_ppm: 0,
             delay_ppm: 0,
             older_members: false,
+            // The renewal of a lease with a checkpoint waits for the store of the leader, which may be the faulty member.
+            lease_checkpoints: false,
             faulty_member: Some(0),
             ..self
         }

@@ -53,6 +53,8 @@ pub(crate) struct Effects {
     pub compact: bool,
     /// Users or roles may have changed.
     pub permissions: bool,
+    /// A member has published its attributes, as it does after each start.
+    pub member_started: bool,
     /// The members, if they changed.
     pub members: Option<MemberList>,
 }
@@ -86,6 +88,7 @@ impl Effects {
         self.raise_no_space |= over_quota;
         self.compact |= matches!(request, Request::Compaction(_)) && result.is_ok();
         self.permissions |= request.changes_permissions();
+        self.member_started |= matches!(request, Request::ClusterMemberAttrSet(_));
         if let Some(caller) = caller {
             let result = match result {
                 Ok(_) if response_dropped => Err(Rejection::ResponseDropped),
@@ -145,6 +148,7 @@ impl EffectRunner {
             raise_no_space,
             compact,
             permissions,
+            member_started,
             members,
         } = effects;
         let node = &self.node;
@@ -153,7 +157,7 @@ impl EffectRunner {
         if let Some(members) = members {
             self.announce(members);
         }
-        self.note_leased_keys(&changes, large_revision.as_ref());
+        self.note_leases(&changes, large_revision.as_ref(), member_started);
         node.hub.publish(changes);
         if let Some(revision) = large_revision {
             node.hub.publish_large(revision);
@@ -221,9 +225,24 @@ impl EffectRunner {
         }
     }
 
-    /// Shows the ledger a batch, unless it is one of the many that leave all leases alone.
-    fn note_leased_keys(&self, changes: &[Arc<RevisionChanges>], large: Option<&LargeRevision>) {
-        if !self.node.state.lessor.lock().take_keys_changed() {
+    /// Tells the checkpoints about the members. Shows the ledger a batch, unless it is one of the many that leave all leases alone.
+    fn note_leases(
+        &self,
+        changes: &[Arc<RevisionChanges>],
+        large: Option<&LargeRevision>,
+        member_started: bool,
+    ) {
+        let lessor = &self.node.state.lessor;
+        let (keys_changed, has_checkpoints) = {
+            let mut lessor = lessor.lock();
+            (lessor.take_keys_changed(), lessor.has_checkpoints())
+        };
+        if has_checkpoints && self.node.options.peers.has_etcd_members() {
+            lessor.lock().suspect_etcd();
+        } else if has_checkpoints && member_started {
+            self.node.notifiers.lease_checkpoint.notify_one();
+        }
+        if !keys_changed {
             return;
         }
         let mut ledger = self.node.ledger.lock();

@@ -4,7 +4,7 @@
 use super::Handle;
 use super::keys::unexpected;
 use crate::leases::renewal_batches::{Pace, RenewalBatches};
-use crate::{BoxFuture, Caller, OverlapBug, Result};
+use crate::{BoxFuture, Caller, LongLeaseBug, OverlapBug, Result};
 use apply::LeaseKeys;
 use lease::{Renewal, raise_ttl, ttl_min};
 use model::pb::etcdserverpb as pb;
@@ -18,6 +18,8 @@ use std::time::Duration;
 const RETRY: Duration = Duration::from_millis(20);
 /// Time for which a renewal waits for the leader's answer to earlier ones, in order to share the next request.
 const URGENT_WAIT_MAX: Duration = Duration::from_millis(2);
+/// Maximum leases whose checkpoints one entry clears.
+const CLEARED_MAX: usize = 1000;
 
 impl Handle {
     /// Grants a lease. Chooses an id if none is given, and raises the TTL to the minimum.
@@ -210,6 +212,7 @@ impl Handle {
     /// Renews leases as leader, also for a forwarded [`Handle::keep_alives`]. Stops before one that must wait, unless it
     /// is the first. Fails with `not a primary lessor` on other members.
     #[seeded_bug(RoundTripBug::RenewalAtCommitIndex, self.node.revocations.last_granted(..) => None)]
+    #[seeded_bug(LongLeaseBug::CheckpointNotCleared, self.clear_checkpoints(..).await? => ttls.push(1))]
     pub async fn keep_alives_as_leader(&self, ids: &[LeaseId]) -> Result<Vec<i64>> {
         let term = self.node.engine.term();
         self.confirm_leadership(ids).await?;
@@ -230,7 +233,7 @@ impl Handle {
                 Renewal::Renewed {
                     clear_checkpoint: true,
                     ..
-                } => self.clear_checkpoint(id).await?,
+                } => self.clear_checkpoints(&ids[ttls.len()..]).await?,
                 Renewal::Renewed { ttl, .. } => {
                     self.node.metrics.leases_renewed.inc();
                     ttls.push(ttl);
@@ -397,15 +400,31 @@ impl Handle {
         }
     }
 
-    /// Resets the replicated remaining TTL, so that the next leader starts this lease with its full TTL.
-    async fn clear_checkpoint(&self, id: LeaseId) -> Result<()> {
-        let checkpoint = pb::LeaseCheckpoint {
-            id: id.0,
-            remaining_ttl: 0,
+    /// Clears the checkpoints of leases in one entry, so that the next leader starts them with their full TTL.
+    async fn clear_checkpoints(&self, ids: &[LeaseId]) -> Result<()> {
+        let checkpoints = {
+            let (now, mut lessor) = (self.node.clock.now(), self.node.state.lessor.lock());
+            // Renewed now, so that none ends during the wait.
+            let needs_clearing = |id: &&LeaseId| {
+                matches!(
+                    lessor.renew(**id, now),
+                    Renewal::Renewed {
+                        clear_checkpoint: true,
+                        ..
+                    }
+                )
+            };
+            let cleared = |id: &LeaseId| pb::LeaseCheckpoint {
+                id: id.0,
+                remaining_ttl: 0,
+            };
+            ids.iter()
+                .take(CLEARED_MAX)
+                .filter(needs_clearing)
+                .map(cleared)
+                .collect()
         };
-        let request = Request::LeaseCheckpoint(pb::LeaseCheckpointRequest {
-            checkpoints: vec![checkpoint],
-        });
+        let request = Request::LeaseCheckpoint(pb::LeaseCheckpointRequest { checkpoints });
         self.node.as_voter()?.propose(request).await?;
         Ok(())
     }

@@ -1,5 +1,5 @@
-//! Revokes expired leases on the leader, through the log, and replicates remaining TTLs if enabled. This job owns the
-//! lessor's role, so that a promotion, which visits every lease, does not delay the raft thread.
+//! Revokes expired leases on the leader, through the log. This job owns the lessor's role, so that a promotion, which
+//! visits every lease, does not delay the raft thread.
 
 use super::job::{Job, NEVER};
 use crate::state::inner::NodeInner;
@@ -12,8 +12,6 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-/// Maximum interval between checks for due checkpoints. A renewal can make one due, and wakes no job.
-const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum leases revoked in one batch. The next batch follows when most of this one is applied, because etcd's 500 per
 /// interval would take minutes if many leases expire at once. Far below the apply lag at which client requests are
 /// rejected ([`NodeInner::check_apply_lag`]).
@@ -23,8 +21,6 @@ const REVOKE_BATCH_MAX: usize = 300;
 const REVOKES_PER_MS: usize = 60;
 /// Minimum interval between two batches.
 const BATCH_INTERVAL_MIN: Duration = Duration::from_millis(3);
-/// Maximum remaining TTLs replicated with one command.
-const CHECKPOINTS_MAX: usize = 1000;
 
 /// Promotes and demotes the lessor, and revokes expired leases.
 pub(crate) struct LeaseExpiry {
@@ -40,10 +36,9 @@ pub(crate) struct LeaseExpiry {
     closed_since: Option<Duration>,
 }
 
-/// Revocations and checkpoints to propose once a quorum has confirmed that this member is leader.
+/// Revocations to propose once a quorum has confirmed that this member is leader.
 struct PendingRevocations {
     expired: Vec<LeaseId>,
-    checkpoints: Vec<lease::Checkpoint>,
     term: u64,
     requested_at: Duration,
     /// Receives whether a quorum confirmed it.
@@ -129,6 +124,7 @@ impl LeaseExpiry {
         failpoint::point!("leaseBeforePromote");
         let grace = node.options.election_timeout;
         node.state.lessor.lock().promote_in(term, node.clock.now(), grace);
+        node.notifiers.lease_checkpoint.notify_one();
         true
     }
 
@@ -143,19 +139,13 @@ impl LeaseExpiry {
                     .saturating_sub(elapsed)
                     .max(Duration::from_millis(1));
         }
-        let (expired, checkpoints, next) = {
+        let (expired, next) = {
             let mut lessor = node.state.lessor.lock();
             let now = node.clock.now();
-            let expired = lessor.expired(now, batch);
-            let checkpoints = lessor.checkpoints_due(now, CHECKPOINTS_MAX);
-            (expired, checkpoints, lessor.next_wakeup(now))
+            (lessor.expired(now, batch), lessor.next_wakeup(now))
         };
-        if expired.is_empty() && checkpoints.is_empty() {
-            let latest = match node.options.lease_checkpoints {
-                true => now + CHECKPOINT_INTERVAL,
-                false => NEVER,
-            };
-            return next.unwrap_or(latest).clamp(now + BATCH_INTERVAL_MIN, latest);
+        if expired.is_empty() {
+            return next.unwrap_or(NEVER).max(now + BATCH_INTERVAL_MIN);
         }
         // A leader that was paused or partitioned may have been replaced long ago, and the new leader may have renewed
         // these leases (etcd #15247). Therefore a quorum must confirm leadership first. Leases that are not revoked now
@@ -164,7 +154,6 @@ impl LeaseExpiry {
         let confirmation = request_barrier(node);
         self.pending = Some(PendingRevocations {
             expired,
-            checkpoints,
             term,
             requested_at,
             confirmation,
@@ -195,23 +184,11 @@ impl LeaseExpiry {
         }
         let Ok(voter) = node.as_voter() else { return };
         let expired_count = pending.expired.len() as u64;
-        let mut requests: Vec<Request> = pending
+        let requests: Vec<Request> = pending
             .expired
             .into_iter()
             .map(|lease| Request::LeaseRevoke(pb::LeaseRevokeRequest { id: lease.0 }))
             .collect();
-        if !pending.checkpoints.is_empty() {
-            let checkpoints = pending
-                .checkpoints
-                .into_iter()
-                .map(|checkpoint| pb::LeaseCheckpoint {
-                    id: checkpoint.id.0,
-                    remaining_ttl: checkpoint.remaining_ttl,
-                })
-                .collect();
-            let request = pb::LeaseCheckpointRequest { checkpoints };
-            requests.push(Request::LeaseCheckpoint(request));
-        }
         // If this thread is paused here, the next leader may renew the leases: the commands must not be forwarded to
         // it.
         failpoint::point!("leaseBeforeRevoke");

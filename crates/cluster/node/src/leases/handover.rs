@@ -1,9 +1,6 @@
 //! Carries the remaining times of leases to the next leader: over the network after a transfer, and through a file if
 //! this member stops as leader. [`lease::Handover`] has the rules.
 //!
-//! etcd's lease checkpoints aren't suitable for this, because an etcd member without that feature gate never clears one,
-//! and would then expire a renewed lease early.
-//!
 //! The file is `member/lease-times`. It has the applied index, the term, pairs of lease ID and milliseconds (8 bytes each),
 //! and a CRC-32C, all big-endian. It is ignored if it is corrupt or the index doesn't match.
 

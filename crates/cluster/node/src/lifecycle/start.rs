@@ -349,7 +349,7 @@ fn machine_options(options: &Options, cluster: ClusterId) -> apply::Options {
             ..mvcc::Options::default()
         },
         lease: lease::Options {
-            checkpoint_interval: options.lease_checkpoints.then_some(CHECKPOINT_INTERVAL),
+            checkpoint_interval: Some(options.lease_checkpoint_interval),
             ttl_min: lease::ttl_min(options.election_timeout),
             ..lease::Options::default()
         },
@@ -357,9 +357,6 @@ fn machine_options(options: &Options, cluster: ClusterId) -> apply::Options {
         learners_max: options.learners_max,
     }
 }
-
-/// Interval at which the remaining TTLs of long leases are replicated, if enabled.
-const CHECKPOINT_INTERVAL: std::time::Duration = std::time::Duration::from_secs(5 * 60);
 
 fn engine_options(node: &Arc<Shared>, data_dir: &DataDir) -> raft_engine::Options {
     let options = &node.options;

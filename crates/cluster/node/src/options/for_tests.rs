@@ -49,7 +49,7 @@ impl Options {
             large_value_bytes: None,
             row_cache_bytes: 1 << 20,
             watch: watch::Options::default(),
-            lease_checkpoints: false,
+            lease_checkpoint_interval: Duration::from_secs(10),
             version: "3.7.1".into(),
             tokens: Arc::new(tokens.expect("simple tokens need no files")),
             bcrypt_cost: 4,

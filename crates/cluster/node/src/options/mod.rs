@@ -85,8 +85,9 @@ pub struct Options {
     pub row_cache_bytes: usize,
     /// Settings of the watch hub.
     pub watch: watch::Options,
-    /// Replicate the remaining TTL of long leases, so that a new leader does not restart them with the full TTL.
-    pub lease_checkpoints: bool,
+    /// Interval of the checkpoints that keep a new leader from restarting long leases; see
+    /// [`lease::Options::checkpoint_interval`].
+    pub lease_checkpoint_interval: Duration,
     /// Server version of this program in etcd's numbering, such as `3.7.1`.
     pub version: String,
 

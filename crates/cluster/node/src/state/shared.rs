@@ -93,6 +93,8 @@ pub(crate) struct Notifiers {
     pub(crate) members: Notify,
     /// The addition of a learner was accepted or rejected.
     pub learner_addition: Notify,
+    /// Requests a checkpoint of the leases: this member has taken them up, or another one has started.
+    pub lease_checkpoint: Notify,
     /// Wakes the task that waits for the removal of this member.
     pub removal: Notify,
     /// A snapshot waits until its receiver is asked for its format.

@@ -22,6 +22,8 @@ pub(crate) fn spawn_all(node: &Arc<NodeInner>) {
     tokio::spawn(store_format::upgrade(node.clone()));
     tokio::spawn(store_format::ask_receivers(node.clone()));
     tokio::spawn(crate::space::enforcement::monitor(node.shared.clone()));
+    tokio::spawn(crate::leases::checkpoints::run(node.clone()));
+    tokio::spawn(crate::handle::pending_voters::run(node.clone()));
     tokio::spawn(member_lists::run(node.clone()));
     tokio::spawn(traces::run(node.clone()));
     tokio::spawn(crate::handle::sites::lag::run(node.clone()));

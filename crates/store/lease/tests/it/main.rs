@@ -1,5 +1,6 @@
 //! Scripts with leases, a comparison with a simple model, tests with a million leases, and a model of locks.
 
+mod checkpoints;
 mod handover;
 mod locks;
 mod million;

@@ -34,11 +34,6 @@ impl Harness {
         let id = |word: &str| LeaseId(i64::from_str_radix(word, 16).expect("a lease id"));
         let secs = |word: &str| Duration::from_secs_f64(word.parse().expect("seconds"));
         match words[..] {
-            ["checkpoints", "every", interval] => {
-                self.options.checkpoint_interval = Some(secs(interval));
-                self.lessor = Lessor::new(self.options.clone());
-                "ok".into()
-            }
             ["minimum", ttl] => {
                 self.options.ttl_min = ttl.parse().expect("a TTL");
                 self.lessor = Lessor::new(self.options.clone());
@@ -98,14 +93,6 @@ impl Harness {
             },
             ["expired"] => ids(&self.lessor.expired(self.now, usize::MAX)),
             ["expired", max] => ids(&self.lessor.expired(self.now, max.parse().expect("a number"))),
-            ["checkpoints"] => {
-                let due = self.lessor.checkpoints_due(self.now, usize::MAX);
-                let due: Vec<_> = due
-                    .iter()
-                    .map(|due| format!("{}={}", due.id, due.remaining_ttl))
-                    .collect();
-                format!("due [{}]", due.join(" "))
-            }
             ["checkpoint", lease, remaining] => {
                 match self
                     .lessor

@@ -126,7 +126,11 @@ impl NodeSetup {
                 progress_interval: Duration::from_millis(500),
                 ..watch::Options::default()
             },
-            lease_checkpoints: config.lease_checkpoints,
+            lease_checkpoint_interval: Duration::from_millis(if config.lease_checkpoints {
+                400
+            } else {
+                10_000
+            }),
             learners_max: config.learners_max(),
             version: VERSION.to_owned(),
             wal: wal::Options {

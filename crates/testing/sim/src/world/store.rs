@@ -350,6 +350,8 @@ fn is_replicated(family: ColumnFamily, key: &[u8]) -> bool {
     match family {
         ColumnFamily::Lease | ColumnFamily::LeaseKeys | ColumnFamily::Auth | ColumnFamily::Members => true,
         ColumnFamily::Meta if key.starts_with(b"mvcc/deleted") => false,
+        // Any member may forget the checkpoints of leases.
+        ColumnFamily::Meta if key.starts_with(lease::CHECKPOINT_PREFIX) => false,
         ColumnFamily::Meta => !matches!(
             key,
             b"mvcc/sweep"
