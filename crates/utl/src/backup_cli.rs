@@ -1,7 +1,7 @@
 //! The grammar of the commands for continuous backups.
 
 use crate::cli::NewMember;
-use crate::point_cli::Point;
+use crate::point_cli::{Point, Users};
 use clap::{Args, Subcommand, ValueHint};
 use ctl::go;
 use std::ffi::OsString;
@@ -31,6 +31,8 @@ pub struct PointInTime {
     pub source: Source,
     #[command(flatten)]
     pub point: Point,
+    #[command(flatten)]
+    pub users: Users,
     /// Snapshot file to write. Without this flag, the command creates a data directory that can reuse revisions, so prefer member restore
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub output: Option<PathBuf>,

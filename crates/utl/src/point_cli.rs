@@ -19,6 +19,14 @@ pub(crate) struct Point {
     pub accept_loss: bool,
 }
 
+/// The users of a state that is restored from the continuous backup.
+#[derive(Args, Debug)]
+pub(crate) struct Users {
+    /// Also bring back the users, roles and passwords of that state, instead of keeping the newest ones in the backup
+    #[arg(long)]
+    pub restore_users: bool,
+}
+
 /// Parses a time to milliseconds since 1970.
 fn parse_time(text: &str) -> Result<u64, String> {
     let local = || {

@@ -2,7 +2,7 @@
 
 use crate::backup_cli::Source;
 use crate::engine::Engine;
-use crate::point_cli::Point;
+use crate::point_cli::{Point, Users};
 use crate::{Result, log, progress};
 use archive::{Key, Location, Reader, Target};
 use ctl::Failure;
@@ -17,7 +17,7 @@ use tempfile::TempDir;
 /// upload. An idle cluster uploads nothing, so a time just after its last write could otherwise never be restored.
 const IDLE_MS: u64 = 5000;
 
-type OpenStore<'a> = dyn Fn(&Path) -> storage::Result<std::sync::Arc<dyn storage::Backend>> + 'a;
+pub type OpenStore<'a> = dyn Fn(&Path) -> storage::Result<std::sync::Arc<dyn storage::Backend>> + 'a;
 
 /// Opens the destination of a backup. Fails if it does not exist.
 pub fn open(source: &Source) -> Result<Reader> {
@@ -93,13 +93,41 @@ pub fn replay(source: &Source, request: &Request, dir: &Path, engines: Engines) 
     })
 }
 
-/// Like [`replay`], with a function that creates the store.
-pub fn replay_with(
+/// Restores the state of a whole cluster into a temporary store in `dir`. It has the newest users, unless the flags ask for
+/// its own.
+pub fn replay_cluster(
     source: &Source,
     request: &Request,
+    users: &Users,
     dir: &Path,
     open_store: &OpenStore<'_>,
 ) -> Result<Replay> {
+    if users.restore_users {
+        crate::command::restore::warn_of_old_passwords();
+        return replay_with(source, request, dir, open_store);
+    }
+    let newest =
+        restore::newest_users(&context(&open(source)?, dir, open_store), request).map_err(failure)?;
+    let mut replay = replay_with(source, request, dir, open_store)?;
+    if let Some(newest) = newest {
+        replay.keep_users(newest).map_err(failure)?;
+    }
+    Ok(replay)
+}
+
+/// Says which users a result of [`replay_cluster`] has.
+pub fn describe_users(replay: &Replay, users: &Users) -> String {
+    let which = match users.restore_users {
+        true => "those of the restored state",
+        false => "the newest in the backup",
+    };
+    format!(
+        "Users, roles and passwords are {which}, from {}.",
+        replay.users_from()
+    )
+}
+
+fn replay_with(source: &Source, request: &Request, dir: &Path, open_store: &OpenStore<'_>) -> Result<Replay> {
     let reader = open(source)?;
     let context = context(&reader, dir, open_store);
     let mut request = *request;

@@ -68,3 +68,15 @@ seeded_bugs::declare! {
         CompactedHistoryRemains,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs in the users of a restored state, which this crate's tests must find.
+    pub enum UsersBug {
+        /// The users of the restored point stay.
+        OldUsersStay,
+        /// A user that was deleted after the restored point stays.
+        DeletedUserStays,
+        /// The users before a gap count as the newest ones.
+        LossAccepted,
+    }
+}

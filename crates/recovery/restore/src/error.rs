@@ -59,6 +59,12 @@ pub enum Error {
     /// Only an earlier state can be restored.
     #[error("{0}. Add --accept-loss to restore that state")]
     Incomplete(Box<Shortfall>),
+    /// The newest state, whose users a restore keeps, cannot be read.
+    #[error(
+        "cannot read the newest users and passwords, which a restore keeps: {0}. To bring back those of the restored \
+         state instead, add --restore-users, and then repeat any later change to them"
+    )]
+    NoNewestUsers(String),
     /// No base snapshot before the requested point can be read.
     #[error("no base snapshot before the requested point can be read: {0}")]
     NoBase(String),

@@ -15,14 +15,16 @@ mod prune;
 mod replay;
 mod run;
 mod select;
+mod users;
 mod verify;
 
 pub use archive::{Point, format_time};
-pub use bugs::{MarkBug, MemberStoreBug, RangeBug, RestoreBug};
+pub use bugs::{MarkBug, MemberStoreBug, RangeBug, RestoreBug, UsersBug};
 pub use context::{Context, Event};
 pub use error::{Error, Result};
 pub use prune::{expired, whole_timeline};
 pub use replay::Replay;
 pub use run::restore;
 pub use select::{Request, Shortfall, select, select_in, shortfall};
+pub use users::{Users, newest_users};
 pub use verify::{Depth, Verified, verify};

@@ -2,7 +2,8 @@
 
 use crate::continuity::{Head, link_after};
 use crate::member_store::{move_store, replace_cluster};
-use crate::{Context, Error, Event, MemberStoreBug, RestoreBug, Result};
+use crate::users::{Rows, read_rows};
+use crate::{Context, Error, Event, MemberStoreBug, RestoreBug, Result, UsersBug};
 use apply::{Client, StateMachine};
 use archive::{Entry, KvHash, Object, Point, SnapshotName, Target, Timeline};
 use backup::{BboltReader, Restored, Steps};
@@ -13,7 +14,7 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::{Backend, Batch};
+use storage::{Backend, Batch, ColumnFamily};
 use tempfile::TempDir;
 
 /// Entries that are applied in one batch.
@@ -30,6 +31,10 @@ pub struct Replay {
     time_ms: u64,
     /// Checksum of the log at the last applied entry, if it is known.
     link: Option<u32>,
+    /// The state that the users are from, if it is another one.
+    users_from: Option<(Timeline, Point)>,
+    /// A checksum of those users, if they differ from this state's own.
+    users_checksum: Option<u32>,
     /// Declared after the store, which must be closed first.
     dir: TempDir,
 }
@@ -98,6 +103,8 @@ impl Replay {
             version: version.unwrap_or_default(),
             time_ms: snapshot.time_ms,
             link: read.link,
+            users_from: None,
+            users_checksum: None,
             dir,
         };
         Ok((replay, read.content))
@@ -192,6 +199,43 @@ impl Replay {
             }
         }
         Ok(false)
+    }
+
+    /// Replaces the rows of the auth column family by those of the state `from`.
+    #[seeded_bug(UsersBug::DeletedUserStays, batch.delete(..) => ())]
+    pub(crate) fn replace_users(&mut self, from: (Timeline, Point), rows: Rows) -> Result<()> {
+        self.users_from = Some(from);
+        let old = read_rows(self.view().snapshot().as_ref())?;
+        if old == rows {
+            return Ok(());
+        }
+        let (mut batch, mut checksum) = (Batch::new(), 0);
+        for (key, _) in old {
+            batch.delete(ColumnFamily::Auth, key);
+        }
+        for (key, value) in rows {
+            checksum = crc32c::crc32c_append(crc32c::crc32c_append(checksum, &key), &value);
+            batch.put(ColumnFamily::Auth, key, value);
+        }
+        self.users_checksum = Some(checksum);
+        self.backend.write(batch).map_err(|error| Error::store(&error))?;
+        Ok(self.machine.restore(self.backend.clone())?)
+    }
+
+    /// Returns the state that the users are from.
+    pub fn users_from(&self) -> Point {
+        self.users_from.map_or_else(|| self.point(), |(_, point)| point)
+    }
+
+    /// Returns whether the users are from this cluster, but from before it reached this auth revision.
+    pub fn has_older_users_than(&self, cluster: ClusterId, auth_revision: u64) -> bool {
+        let timeline = self.users_from.map_or(self.timeline, |(timeline, _)| timeline);
+        timeline.cluster == cluster.0 && self.machine.applied_state().auth().revision() < auth_revision
+    }
+
+    /// Returns a checksum of the users, unless they are those that the log up to [`Replay::applied`] gives.
+    pub fn users_checksum(&self) -> Option<u32> {
+        self.users_checksum
     }
 
     /// Computes the hash of the keys.

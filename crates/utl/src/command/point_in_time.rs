@@ -2,6 +2,7 @@
 
 use super::restore;
 use crate::backup_cli::PointInTime;
+use crate::engine::Engine;
 use crate::{Result, log, progress, source};
 use ctl::Failure;
 use std::os::unix::fs::OpenOptionsExt;
@@ -33,12 +34,22 @@ pub fn run(flags: &PointInTime, engines: Engines, next: data_dir::NextRevision) 
     let failed =
         |error: std::io::Error| Failure::io(format!("{}: {}", parent.display(), ctl::go::io_error(&error)));
     let temporary = source::temporary_dir(Some(parent))?;
+    let replay = |open_store: &source::OpenStore<'_>| {
+        let replay = source::replay_cluster(
+            &flags.source,
+            &request,
+            &flags.users,
+            temporary.path(),
+            open_store,
+        )?;
+        log("info", &source::describe_users(&replay, &flags.users), &[]);
+        Ok::<_, Failure>(replay)
+    };
     let Some(output) = &flags.output else {
         let create = |path: &Path| flags.member.storage_backend.create_for_restore(path);
-        let replay = source::replay_with(&flags.source, &request, temporary.path(), &create)?;
-        return restore::from_replay(replay, &flags.member, next);
+        return restore::from_replay(replay(&create)?, &flags.member, next);
     };
-    let replay = source::replay(&flags.source, &request, temporary.path(), engines)?;
+    let replay = replay(&|path| Engine::temporary(engines).open(path))?;
 
     let snapshot = temporary.path().join("snapshot.db");
     let mut file = std::fs::OpenOptions::new()

@@ -55,6 +55,7 @@ fn create_member(
     let checked = open_checked(snapshot, timeout, BboltReader::check_before_restore).and_then(|database| {
         let (newest, _) = database.position().map_err(Failure::error)?;
         log_bump(newest.0, flags.bump_revision, next);
+        warn_of_old_passwords();
         Ok(database)
     });
     let database = match checked {
@@ -127,12 +128,11 @@ fn log_bump(newest: i64, bump: u64, next: NextRevision) {
             &[],
         ),
     }
-    warn_of_old_passwords();
 }
 
 pub(crate) fn warn_of_old_passwords() {
     let message =
-        "a restore also brings back old users, passwords and permissions; repeat any later change to them";
+        "this restore also brings back old users, passwords and permissions; repeat any later change to them";
     log("warn", message, &[]);
 }
 

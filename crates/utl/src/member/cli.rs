@@ -1,7 +1,7 @@
 //! The grammar of `member`.
 
 use super::plan::{Plan, REVISION_LIMIT};
-use crate::point_cli::Point;
+use crate::point_cli::{Point, Users};
 use clap::{Args, Subcommand, ValueHint, value_parser};
 use ctl::manual::Page;
 use std::path::{Path, PathBuf};
@@ -39,6 +39,8 @@ pub(crate) struct Restore {
     pub settings: Settings,
     #[command(flatten)]
     pub point: Point,
+    #[command(flatten)]
+    pub users: Users,
     /// Plan printed by the restore on the first voter. Ensures that all voters restore the same state
     #[arg(long, value_name = "PLAN")]
     pub plan: Option<Plan>,

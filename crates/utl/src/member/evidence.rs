@@ -10,6 +10,7 @@ use crate::backup_cli::Source;
 use crate::{Result, log, progress, source};
 use ctl::Failure;
 use membership::next_revision;
+use model::ClusterId;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ pub(super) struct Evidence {
     pub unused: Option<Plan>,
     /// The members in the most recent readable data.
     pub members: Option<Recorded>,
+    /// The cluster of that data, and its auth revision.
+    pub auth_revision: Option<(ClusterId, u64)>,
     /// Whether that data has had a quorum with the present `initial-cluster`.
     pub has_run_with_setting: bool,
 }
@@ -98,10 +101,14 @@ impl Evidence {
         }
         let mut stopped = Stopped::open(dirs, &machine.dirs.staged().data, machine.engines)?;
         self.note(stopped.state.revision().0);
-        stopped.catch_up(&read_log(dirs)?)?;
+        let log = read_log(dirs)?;
+        stopped.catch_up(&log)?;
         self.note(stopped.state.revision().0);
         if self.members.is_none() {
             self.members = Some(Recorded::of(stopped.state.cluster()));
+            let auth_revision = stopped.state.applied_state().auth().revision();
+            let metadata = wal::Metadata::decode(&log.metadata);
+            self.auth_revision = metadata.map(|metadata| (ClusterId(metadata.cluster), auth_revision));
             let setting = machine.config.initial_cluster.as_deref();
             self.has_run_with_setting =
                 setting.is_some_and(|text| startup::has_had_quorum_with(&dirs.data, text));

@@ -40,7 +40,7 @@ pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
     }
 
     let state = State::read(&origin, flags, machine)?;
-    crate::command::restore::warn_of_old_passwords();
+    let users = check_users(&state, flags, &evidence)?;
     let recorded = evidence.members.clone().or_else(|| state.members(&origin));
     let voters = choose_voters(flags, &machine.config, &listed, &evidence, recorded)?;
     let (revision, state_digest) = state.identify()?;
@@ -52,7 +52,8 @@ pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
     if plan.state != state_digest || plan.revision <= revision {
         return Err(Failure::error(format!(
             "this data, at revision {revision}, is not what the first machine has restored. Use the same snapshot or point \
-             in time. If the old cluster is still running, stop it, and begin again without --plan"
+             in time, and --restore-users on all machines or on none. If the old cluster is still running, stop it, and \
+             begin again without --plan"
         )));
     }
     let restored = state.stage(machine, &voters, plan, plan.revision.abs_diff(revision))?;
@@ -67,6 +68,7 @@ pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
         ),
         format!("The cluster continues at revision {}.", restored.revision.0),
         format!("Its voters are {voters}."),
+        users,
     ];
     if voters != listed {
         let note = "That differs from this member's initial-cluster, which lists a machine that has left the cluster. If \
@@ -209,6 +211,23 @@ fn explain_missing_hash(path: &Path, error: backup::Error) -> Failure {
     }
 }
 
+/// Says which users the state has. Fails if they should be the newest, but the backup has missed a change.
+fn check_users(state: &State, flags: &Restore, evidence: &Evidence) -> Result<String> {
+    let State::Backup(replay) = state else {
+        crate::command::restore::warn_of_old_passwords();
+        return Ok("Users, roles and passwords are those in the snapshot.".to_owned());
+    };
+    let is_newer = |(cluster, auth_revision)| replay.has_older_users_than(cluster, auth_revision);
+    if !flags.users.restore_users && evidence.auth_revision.is_some_and(is_newer) {
+        return Err(Failure::error(
+            "this member's data has a change to users, roles or passwords that the backup lacks. Start the cluster until its \
+             backup has caught up, or restore the file of `member export`. To bring back older users instead, add \
+             --restore-users on all voters, and then repeat any later change to them",
+        ));
+    }
+    Ok(source::describe_users(replay, &flags.users))
+}
+
 fn check_plan(plan: Plan, evidence: &Evidence) -> Result {
     if plan.revision <= evidence.reached {
         return Err(Failure::error(format!(
@@ -235,9 +254,10 @@ impl State {
                     crate::command::restore::open(path, flags.skip_hash_check, machine.timeout, &explain);
                 State::Snapshot(Box::new(opened?))
             }
-            Origin::Backup(source, request) => State::Backup(Box::new(source::replay_with(
+            Origin::Backup(source, request) => State::Backup(Box::new(source::replay_cluster(
                 source,
                 request,
+                &flags.users,
                 &machine.dirs.staged().data,
                 &|path| open_watched(machine, path),
             )?)),
@@ -270,7 +290,12 @@ impl State {
                 replay.hash().map_err(source::failure)?.hash,
             ),
         };
-        Ok((revision, digest([revision as u64, index, hash.into()]) as u32))
+        let newer_users = match self {
+            State::Snapshot(_) => None,
+            State::Backup(replay) => replay.users_checksum().map(u64::from),
+        };
+        let parts = [revision as u64, index, hash.into()];
+        Ok((revision, digest(parts.into_iter().chain(newer_users)) as u32))
     }
 
     /// Creates a complete and durable member in the staging directory.
@@ -382,6 +407,7 @@ fn command_for_others(flags: &Restore, plan: Plan, corrected: Option<&InitialClu
     let switches = [
         ("latest", point.latest),
         ("accept-loss", point.accept_loss),
+        ("restore-users", flags.users.restore_users),
         ("skip-hash-check", flags.skip_hash_check),
     ];
     words.extend(

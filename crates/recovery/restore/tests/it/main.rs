@@ -5,3 +5,4 @@ mod history;
 mod marks;
 mod member_store;
 mod reported;
+mod users;

@@ -335,7 +335,12 @@ async fn a_gap_fails_until_the_loss_is_accepted() {
         code == 1 && message.contains(&named) && message.contains("--accept-loss"),
         "{message}"
     );
-    assert_eq!(restored_revision(&["--latest", "--accept-loss"]), revisions[0]);
+    let (code, message) = refused(&[&restore[..], &["--latest", "--accept-loss"]].concat());
+    assert!(code == 1 && message.contains("--restore-users"), "{message}");
+    assert_eq!(
+        restored_revision(&["--latest", "--accept-loss", "--restore-users"]),
+        revisions[0]
+    );
     for depth in ["--quick", "--quick=false"] {
         let (code, message) = refused(&["backup", "verify", "--from", from, depth]);
         assert!(code == 1 && message.contains("gap"), "{message}");
