@@ -83,6 +83,12 @@ pub enum Scenario {
     FullStore,
     /// Members with wrong clocks restart more often than their retention. They compact old history, and only that.
     AgingHistory,
+    /// Concurrent writes fill the store. Exactly those that were applied succeed.
+    FillingBurst,
+    /// A long lease keeps its time through crashes, and gets its full TTL from a renewal.
+    IdleLease,
+    /// A single member adds voters with a wrong URL. It keeps serving, and the mistake can be undone or corrected.
+    MistypedVoter,
 }
 
 impl Scenario {
@@ -152,7 +158,6 @@ impl Scenario {
                 watchers: 0,
                 lease_clients: 0,
                 compactor: false,
-                lease_checkpoints: false,
                 ..distant(3)
             },
             Scenario::SlowLinks => SimConfig {
@@ -166,6 +171,17 @@ impl Scenario {
                 members: [1, 3][seed as usize % 2],
                 replicas: 0,
                 faulty_member: None,
+                ..Scenario::SmallQuotas.config(seed)
+            },
+            Scenario::FillingBurst | Scenario::IdleLease | Scenario::MistypedVoter => SimConfig {
+                plot: Plot::Scenario(self),
+                members: match self {
+                    Scenario::MistypedVoter => 1,
+                    _ => [1, 3][seed as usize % 2],
+                },
+                replicas: 0,
+                faulty_member: None,
+                lease_checkpoints: true,
                 ..Scenario::SmallQuotas.config(seed)
             },
             Scenario::FullStore => SimConfig {
@@ -206,7 +222,7 @@ impl Scenario {
         }
     }
 
-    /// The quota in [`Scenario::FullStore`].
+    /// The quota in [`Scenario::FullStore`] and [`Scenario::FillingBurst`].
     pub(crate) const QUOTA: u64 = 200_000;
     /// The retention in [`Scenario::AgingHistory`].
     pub(crate) const RETENTION: u64 = 10 * SECOND;

@@ -4,6 +4,7 @@ mod compactions;
 mod delays;
 mod guests;
 mod requests;
+mod results;
 mod returns;
 mod round_trips;
 mod sites;
@@ -94,6 +95,9 @@ impl Simulation {
             Scenario::ReturningMembers => self.play_returning_members(leader, follower),
             Scenario::FullStore => self.play_full_store(leader),
             Scenario::AgingHistory => self.play_aging_history(),
+            Scenario::FillingBurst => self.play_filling_burst(),
+            Scenario::IdleLease => self.play_idle_lease(leader),
+            Scenario::MistypedVoter => self.play_mistyped_voter(),
             Scenario::Switch => self.play_switch(leader),
             Scenario::MuteReplica => self.play_cut_off_replica(leader, false),
             Scenario::StalledReplicas(part) => self.play_stalled_replicas(leader, part),

@@ -75,7 +75,7 @@ impl NodeSetup {
         let quota = match config.plot {
             Plot::Scenario(Scenario::SmallQuotas) if self.host >= config.members => 1000,
             Plot::Scenario(Scenario::SmallQuotas) => 1 << 30,
-            Plot::Scenario(Scenario::FullStore) => Scenario::QUOTA,
+            Plot::Scenario(Scenario::FullStore | Scenario::FillingBurst) => Scenario::QUOTA,
             Plot::Scenario(Scenario::AgingHistory) => {
                 let retention = Duration::from_nanos(Scenario::RETENTION);
                 options.auto_compaction = node::AutoCompaction::Periodic(retention);

@@ -24,5 +24,6 @@ mod leases;
 mod operator;
 #[cfg(feature = "bugs")]
 mod pinned;
+mod results;
 mod retention;
 mod seeds;

@@ -3,7 +3,7 @@
 use crate::oracle::{Check, Violation, text};
 use crate::plot::Scenario;
 use crate::simulation::Simulation;
-use crate::world::time::{MILLI, SECOND};
+use crate::world::time::{MILLI, Nanos, SECOND};
 use model::pb::etcdserverpb as pb;
 use model::{Rejection, Request};
 use node::Handle;
@@ -17,6 +17,16 @@ const DAY_MILLIS: i64 = 24 * 3600 * 1000;
 impl Simulation {
     /// Sends a put for each key at once, and returns their results.
     fn burst(&mut self, host: usize, keys: Vec<String>) -> Result<Vec<node::Result<()>>, Violation> {
+        self.put_each(host, keys, None)
+    }
+
+    /// Like [`Simulation::burst`], with a pause between the puts.
+    pub(super) fn put_each(
+        &mut self,
+        host: usize,
+        keys: Vec<String>,
+        pause: Option<Nanos>,
+    ) -> Result<Vec<node::Result<()>>, Violation> {
         let mut responses = Vec::new();
         for (number, key) in keys.into_iter().enumerate() {
             // The oracle needs unique values.
@@ -29,6 +39,7 @@ impl Simulation {
             });
             let propose = async |node: Handle| node.propose(put, &node.root()).await.map(drop);
             responses.push(self.send(host, propose)?);
+            pause.map_or(Ok(()), |pause| self.run_for(pause))?;
         }
         let mut results = Vec::new();
         for mut response in responses {
