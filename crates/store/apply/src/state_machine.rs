@@ -261,6 +261,7 @@ impl StateMachine {
         };
         let revision = raise.applied_to(self.writer.revision());
         self.writer.skip_to(revision, past).map_err(Error::Keys)?;
+        self.state.lessor.lock().forget_checkpoints();
         // Without the first entry, the log is of no use to a new member.
         let hidden = if raise.has_unknown_member { index.0 } else { 1 };
         let hidden = hidden.max(hidden_index(self.writer.view().snapshot().as_ref())?.0);
