@@ -88,7 +88,8 @@ pub fn stage(
         cluster: Cluster::from_members(id, founder.cluster.members().cloned().collect()),
         own: founder.own,
     };
-    let rows = member.rows(&replay.members(), NextRevision::Settled)?;
+    // The bump covers only what the backup knows, and that may lack a forced recovery.
+    let rows = member.rows(&replay.members(), NextRevision::ByLeader)?;
     replay.into_store(&staging.store(), bump, rows)?;
     staging.add_log(&member)?;
     staging.record(origin, digest)?;

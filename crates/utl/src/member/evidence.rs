@@ -19,8 +19,6 @@ use std::time::Duration;
 pub(super) struct Evidence {
     /// The highest revision that a cluster has reached.
     pub reached: i64,
-    /// Whether the data with which the member has last run was readable.
-    has_data: bool,
     /// The plan of the present data, if that comes from a restore and has never been in a cluster with a leader.
     pub unused: Option<Plan>,
     /// The members in the most recent readable data.
@@ -65,9 +63,8 @@ pub(super) fn collect(machine: &Machine, backup: Option<&str>) -> Evidence {
         .chain(dirs.previous().unwrap_or_default())
         .filter(has_data)
     {
-        match evidence.read(&data, machine) {
-            Ok(()) => evidence.has_data |= data.data == dirs.data || evidence.unused.is_some(),
-            Err(failure) => warn(&data.to_string(), failure),
+        if let Err(failure) = evidence.read(&data, machine) {
+            warn(&data.to_string(), failure);
         }
     }
     if let Some(backup) = backup {
@@ -157,5 +154,5 @@ pub(super) fn choose_now(evidence: &Evidence, restored: i64, min_revision: Optio
             &[],
         );
     }
-    next_revision::after_restore(highest, evidence.has_data, now_ms).max(min_revision.unwrap_or(0))
+    next_revision::after_restore(highest, now_ms).max(min_revision.unwrap_or(0))
 }

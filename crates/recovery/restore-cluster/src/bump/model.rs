@@ -84,8 +84,8 @@ fn breaks_with_backup(seed: u64) -> bool {
             .max()
             .unwrap();
         let revision = match kind {
-            0 => after_restore(in_backup, false, world.now_ms),
-            1 => after_restore(world.seen, true, world.now_ms),
+            0 => after_restore(in_backup, world.now_ms),
+            1 => after_restore(world.seen, world.now_ms),
             2 => after_promotion(began, world.now_ms),
             _ => {
                 let mut ends = world.uploaded.iter().filter(|(other, _)| *other == timeline);
@@ -100,33 +100,41 @@ fn breaks_with_backup(seed: u64) -> bool {
 /// There are only snapshots. Either the clocks are right and disks get lost, or the disks survive and clocks show anything.
 fn breaks_with_snapshots(seed: u64) -> bool {
     let (mut world, has_right_clocks) = (World::new(seed), seed.is_multiple_of(2));
-    let mut has_lost_disks = false;
+    if world.random.one_in(3) {
+        // What 0.6 chose on a machine without data.
+        world.seen = world.now_ms as i64 * 10 + 1_000_000_000_000;
+    }
     (0..6).any(|_| {
-        world.write(if has_right_clocks { 9_000 } else { 500_000 });
-        // Between two losses of all disks, a promotion would need --min-revision.
-        if !has_lost_disks && world.random.one_in(3) {
+        if world.random.one_in(3) {
+            // Sooner after another recovery, a promotion gets ahead of the clock, and the restore needs --min-revision.
+            world.now_ms += 3 * 3_600_000;
             world.seen = after_promotion(world.seen, world.now_ms);
         }
+        world.write(if has_right_clocks { 9_000 } else { 500_000 });
         world.upload();
         let ((_, restored), now_ms) = (world.random.pick(&world.uploaded), world.now_ms);
         let revision = if has_right_clocks {
-            let has_data = world.random.one_in(2);
-            has_lost_disks |= !has_data;
-            after_restore(if has_data { world.seen } else { restored }, has_data, now_ms)
+            // The machine may have the newest data, none, or some from before earlier recoveries.
+            let (_, outdated) = world.random.pick(&world.uploaded);
+            let own = world.random.pick(&[world.seen, 0, outdated]);
+            after_restore(own.max(restored), now_ms)
         } else {
             let clock = world
                 .random
                 .pick(&[0, now_ms - 3_600_000, now_ms + 3_600_000, now_ms * 1000]);
-            after_restore(world.seen, true, clock)
+            after_restore(world.seen, clock)
         };
         world.continue_at(revision)
     })
 }
 
-/// A promoted replica is lost before the others have followed it, and another one is promoted.
+/// A replica is promoted that has missed a restore, or the promotion of another one.
 fn breaks_with_second_promotion(seed: u64) -> bool {
     let mut world = World::new(seed);
     let replicated = world.seen;
+    if world.random.one_in(2) {
+        world.seen = after_restore(replicated, world.now_ms);
+    }
     (0..2).any(|_| {
         world.write(9_000);
         world.continue_at(after_promotion(replicated, world.now_ms))

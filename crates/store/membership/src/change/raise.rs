@@ -4,7 +4,7 @@
 //! JSON, so etcd and version 0.6 stop at it instead of continuing with other revisions than the rest of the cluster.
 
 use crate::ChangeKind;
-use crate::next_revision::MARGIN;
+use crate::next_revision;
 use bytes::Bytes;
 use model::Revision;
 
@@ -47,13 +47,9 @@ impl Raise {
         (raise.lowest.0 < i64::MAX / 2 && fields.next().is_none()).then_some(raise)
     }
 
-    /// Returns the revision with which a store at `current` continues. A margin on top of `lowest` would put the cluster
-    /// ahead of the clock, which is all that a later restore from an older snapshot can go by.
+    /// Returns the revision with which a store at `current` continues.
     pub fn applied_to(self, current: Revision) -> Revision {
-        if self.lowest > current {
-            return self.lowest;
-        }
-        Revision(current.0.saturating_add(MARGIN))
+        Revision(next_revision::above(current.0, self.lowest.0))
     }
 }
 

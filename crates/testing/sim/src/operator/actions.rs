@@ -319,6 +319,12 @@ impl Operator<'_> {
     pub(super) fn wipe(&mut self, host: usize) -> Result<(), Violation> {
         let empty = self.sim.new_volume().map_err(text)?;
         self.mount(host, empty);
+        if self.restores_on_start(host) {
+            self.sim
+                .outbox
+                .asks_capabilities
+                .store(true, std::sync::atomic::Ordering::Relaxed);
+        }
         Ok(())
     }
 

@@ -74,6 +74,9 @@ impl Operator<'_> {
             })?;
         }
         (0..HOSTS).try_for_each(|host| self.wipe(host))?;
+        if must_return {
+            self.expect_raise(host, true);
+        }
         self.start_all();
         if must_return {
             self.expect("the restore on start", 30 * SECOND, |run| {
