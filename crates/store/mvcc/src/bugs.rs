@@ -79,6 +79,10 @@ seeded_bugs::declare! {
         SkippedRevisionWatched,
         /// A watch continues in the history of a restored snapshot, which may be that of another cluster.
         ForeignHistoryWatched,
+        /// A watcher gets the events of the key that marks the end of a gap.
+        MarkerWatched,
+        /// A store forgets its gaps on the way through etcd's format.
+        GapsNotImported,
     }
 }
 

@@ -4,7 +4,7 @@ use crate::change::earlier_prev_kv;
 use crate::format::kv::Fields;
 use crate::format::{LogRow, log_revision};
 use crate::read::version::read_from_log;
-use crate::{KeyChange, Result, RevisionChanges};
+use crate::{KeyChange, Result, RevisionChanges, View};
 use bytes::Bytes;
 use model::{Rejection, Revision, RevisionKey};
 use std::collections::HashSet;
@@ -23,12 +23,12 @@ pub struct ChangesLimit {
 
 /// Stops before a revision with more than `revision_bytes_max`, and then returns that too.
 pub(crate) fn changes(
-    snapshot: &dyn Snapshot,
-    compacted: Revision,
+    view: &View,
     from: Revision,
     limit: ChangesLimit,
     revision_bytes_max: usize,
 ) -> Result<(Vec<Arc<RevisionChanges>>, Option<Revision>)> {
+    let (snapshot, compacted) = (&*view.snapshot, view.compacted);
     if from < compacted {
         return Err(Rejection::Compacted.into());
     }
@@ -39,6 +39,9 @@ pub(crate) fn changes(
     let (mut bytes, mut earlier_bytes) = (0, 0);
     while let Some((row_key, row)) = cursor.next()? {
         let at = log_revision(row_key)?;
+        if view.gaps.ends_at(at.main) {
+            continue;
+        }
         if let Some(done) = open.take_if(|open| open.revision != at.main) {
             found.push(finish(done, compacted));
             if found.len() >= limit.revisions || bytes >= limit.bytes {

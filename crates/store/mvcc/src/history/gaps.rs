@@ -2,7 +2,11 @@
 //! history before them stays readable.
 //!
 //! The row `mvcc/gaps` has, for each gap, its first revision, the revision after it, and the first revision from which no
-//! watch continues, 8 bytes each. etcd's snapshot format has no place for it.
+//! watch continues, 8 bytes each.
+//!
+//! etcd's format has no place for that row, and derives the revision from the newest version. So the revision after a gap
+//! puts and deletes a [`marker`] key. Every program copies and hashes those two versions like any others, an import finds
+//! the gap by them, and reads of the history leave them out. etcd and 0.6 show them to a watch that includes that revision.
 
 use crate::{Error, HistoryGapBug, Result};
 use model::Revision;
@@ -11,6 +15,11 @@ use std::sync::Arc;
 use storage::{Batch, ColumnFamily, Snapshot};
 
 const GAPS_KEY: &[u8] = b"mvcc/gaps";
+
+/// Returns the key that exists only within the revision after a gap.
+pub(crate) fn marker(end: Revision) -> Vec<u8> {
+    format!("\0quorate/raised/{}", end.0).into_bytes()
+}
 
 /// How the history before a recovery relates to the one that clients have seen.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -62,7 +71,7 @@ impl Gaps {
         batch.put(ColumnFamily::Meta, GAPS_KEY, row);
     }
 
-    /// Returns these gaps and the one between `last` and `end`, without those that are `compacted`.
+    /// Returns these gaps and the one between `last` and `end`, without those that end before `compacted`.
     #[seeded_bug(HistoryGapBug::ForeignHistoryWatched, Revision::EMPTY_STORE => last.next())]
     pub(crate) fn with(&self, (last, end): (Revision, Revision), past: Past, compacted: Revision) -> Gaps {
         let new = Gap {
@@ -73,7 +82,7 @@ impl Gaps {
                 Past::Unknown => Revision::EMPTY_STORE,
             },
         };
-        let kept = self.iter().filter(|gap| gap.end > compacted);
+        let kept = self.iter().filter(|gap| gap.end >= compacted);
         Gaps(Some(kept.chain([new]).collect()))
     }
 
@@ -81,6 +90,12 @@ impl Gaps {
     #[seeded_bug(HistoryGapBug::SkippedRevisionRead, return false)]
     pub(crate) fn contains(&self, revision: Revision) -> bool {
         self.iter().any(|gap| (gap.first..gap.end).contains(&revision))
+    }
+
+    /// Returns whether a revision has only the [`marker`].
+    #[seeded_bug(HistoryGapBug::MarkerWatched, return false)]
+    pub(crate) fn ends_at(&self, revision: Revision) -> bool {
+        self.iter().any(|gap| gap.end == revision)
     }
 
     /// Returns the revision after the last gap that keeps a watch from starting at `start`.

@@ -33,14 +33,12 @@ impl Store {
     #[doc(hidden)]
     pub fn history(&self, view: &Arc<View>, from: Revision, limit: ChangesLimit) -> Result<History> {
         let bytes_max = self.shared.revision_bytes_max.load(Ordering::Relaxed);
-        Ok(
-            match events::changes(&*view.snapshot, view.compacted, from, limit, bytes_max)? {
-                (changes, Some(large)) if changes.is_empty() => {
-                    History::Large(LargeRevision::new(self.clone(), view.clone(), large, None))
-                }
-                (changes, _) => History::Changes(changes),
-            },
-        )
+        Ok(match events::changes(view, from, limit, bytes_max)? {
+            (changes, Some(large)) if changes.is_empty() => {
+                History::Large(LargeRevision::new(self.clone(), view.clone(), large, None))
+            }
+            (changes, _) => History::Changes(changes),
+        })
     }
 }
 

@@ -91,7 +91,7 @@ impl View {
         while let Some((row_key, row)) = cursor.prev()? {
             let at = log_revision(row_key)?;
             rows += 1;
-            if wanted(Fields::parse(LogRow::parse(row)?.row.kv)?.key) {
+            if !self.gaps.ends_at(at.main) && wanted(Fields::parse(LogRow::parse(row)?.row.kv)?.key) {
                 let change = change(&*self.snapshot, at, &Bytes::copy_from_slice(row))?;
                 bytes += change.bytes();
                 part.changes.push(change);
@@ -122,6 +122,9 @@ impl View {
         let mut cursor = self.snapshot.scan(ColumnFamily::Log, bounds)?;
         let mut bytes = 0;
         while let Some((row_key, row)) = cursor.prev()? {
+            if self.gaps.ends_at(log_revision(row_key)?.main) {
+                continue;
+            }
             let change = LogRow::parse(row)?;
             let key = Fields::parse(change.row.kv)?.key;
             if let Some(replaced) = change.replaced {

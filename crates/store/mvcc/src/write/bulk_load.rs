@@ -10,7 +10,8 @@ use crate::counts::splitter::Splitter;
 use crate::format::kv::Fields;
 use crate::format::meta::{CompactionProgress, STORE_META_KEY, StoreMeta};
 use crate::format::{ALL_ROWS, EncodedChange, ReplacedRow, Row, current_row, version_key, version_kind};
-use crate::{Error, Options, Result, Sizes};
+use crate::history::gaps::{Gaps, Past, marker};
+use crate::{Error, HistoryGapBug, Options, Result, Sizes};
 use bytes::Bytes;
 use model::{EventKind, Revision, RevisionKey};
 use seeded_bugs::seeded_bug;
@@ -59,6 +60,8 @@ pub struct BulkLoad<'a> {
     run_bytes: usize,
     seen: KeyFilter,
     is_fork: bool,
+    /// For each marker of a gap, the revision of the version before it, and its own.
+    jumps: Vec<(Revision, Revision)>,
 }
 
 impl<'a> BulkLoad<'a> {
@@ -81,13 +84,21 @@ impl<'a> BulkLoad<'a> {
             versions: Vec::new(),
             run_bytes: 0,
             is_fork: false,
+            jumps: Vec::new(),
             seen: KeyFilter::new((source_bytes / SOURCE_BYTES_PER_FILTER_BYTE).min(FILTER_BYTES_MAX)),
         }))
     }
 
     /// Adds the next version, by the rules of [`Writer::import`](crate::Writer::import).
+    #[seeded_bug(HistoryGapBug::GapsNotImported, self.jumps.push(..) => ())]
     pub fn add(&mut self, at: RevisionKey, kind: EventKind, kv: &[u8]) -> Result<()> {
         let fields = self.imported.check(self.meta.revision, at, kind, kv)?;
+        if at.main > self.meta.revision.next()
+            && fields.key.starts_with(b"\0")
+            && fields.key == marker(at.main)
+        {
+            self.jumps.push((self.meta.revision, at.main));
+        }
         let superseded = self.find_superseded(fields.key)?;
         self.imported.add(at, kind, superseded);
         let change = EncodedChange::encode(kind, at, superseded, &fields);
@@ -157,6 +168,14 @@ impl<'a> BulkLoad<'a> {
         if self.meta != StoreMeta::default() {
             self.batch
                 .put(ColumnFamily::Meta, STORE_META_KEY, self.meta.encode());
+        }
+        let mut gaps = Gaps::default();
+        for (last, end) in mem::take(&mut self.jumps)
+            .into_iter()
+            .filter(|(_, end)| *end >= compacted)
+        {
+            gaps = gaps.with((last.max(compacted), end), Past::Unknown, compacted);
+            gaps.save(&mut self.batch);
         }
         let floor = if self.is_fork {
             Floor::after_fork(revision)

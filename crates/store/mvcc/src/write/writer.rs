@@ -11,7 +11,7 @@ use crate::counts::index::KeyCountIndex;
 use crate::counts::rebalance::ChangedChunks;
 use crate::format::meta::{STORE_META_KEY, StoreMeta};
 use crate::format::{EncodedChange, ReplacedRow, version_key, version_kind};
-use crate::history::gaps::{Gaps, Past};
+use crate::history::gaps::{self, Gaps, Past};
 use crate::history::index::{HistoryIndex, Link};
 use crate::history::key_span::KeySpan;
 use crate::read::reader::Reader;
@@ -218,11 +218,17 @@ impl Writer {
     /// Continues at `revision`, because clients may have seen other writes with the revisions before it. Those count as
     /// compacted, and the history so far stays readable. Must be alone in its batch.
     pub fn skip_to(&mut self, revision: Revision, past: Past) -> Result<()> {
-        let StoreMeta {
-            revision: last,
-            compacted,
-            ..
-        } = self.meta;
+        let (last, compacted) = (self.meta.revision, self.meta.compacted);
+        let marker = prost::Message::encode_to_vec(&model::pb::mvccpb::KeyValue {
+            key: gaps::marker(revision).into(),
+            create_revision: revision.0,
+            mod_revision: revision.0,
+            version: 1,
+            ..Default::default()
+        });
+        for (sub, kind) in [(0, EventKind::Put), (1, EventKind::Delete)] {
+            self.import(RevisionKey { main: revision, sub }, kind, &marker)?;
+        }
         self.import_position(revision, compacted)?;
         self.gaps = self.gaps.with((last, revision), past, compacted);
         self.gaps.save(&mut self.batch);

@@ -270,6 +270,28 @@ impl World {
             [last, raised].map(|at| self.keys_at(at)),
             [Some(keys.clone()), Some(keys)]
         );
+        let limit = mvcc::ChangesLimit {
+            revisions: 1,
+            bytes: 1,
+        };
+        let changes = view.changes(Revision(raised), limit).unwrap();
+        assert!(
+            changes.iter().all(|change| change.revision.0 > raised),
+            "the marker is visible"
+        );
+        let before = model::RevisionKey {
+            main: Revision(raised + 1),
+            sub: 0,
+        };
+        assert_eq!(
+            view.history_before(before, 2, usize::MAX, &|_| true)
+                .unwrap()
+                .changes,
+            []
+        );
+        let copy = self.imported(view.revision(), view.compacted(), false).view();
+        assert_eq!(copy.hash_kv().unwrap(), view.hash_kv().unwrap());
+        assert_eq!(copy.recovery_after(Revision(lost + 1)), Some(Revision(raised)));
     }
 
     fn keys_at(&self, revision: i64) -> Option<Vec<Bytes>> {

@@ -232,7 +232,11 @@ fn model_of(node: &node::Handle) -> Result<KvModel, Violation> {
         .leases
         .extend(leases.iter().map(|id| (id.0, Default::default())));
     view.export(|at, kind, kv| {
-        model.load(at.main.0, KeyValue::decode(kv)?, kind == model::EventKind::Delete);
+        let kv = KeyValue::decode(kv)?;
+        // The marker of a raise, which clients never see.
+        if !kv.key.starts_with(b"\0") {
+            model.load(at.main.0, kv, kind == model::EventKind::Delete);
+        }
         Ok::<_, Box<dyn std::error::Error>>(())
     })
     .map_err(text)?;
