@@ -17,7 +17,10 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// The events of some revisions, oldest first.
 pub(crate) struct Replay {
+    client: Client,
+    request: WatchCreateRequest,
     watcher: Watcher,
+    first: i64,
     last: i64,
     events: std::vec::IntoIter<Bytes>,
 }
@@ -43,15 +46,19 @@ impl Replay {
             Err(error) if !error.is(Rejection::FutureRevision) => return Err(error),
             _ => *revisions.start(),
         };
-        let watcher = client.with_timeout(None).watch(WatchCreateRequest {
+        let client = client.with_timeout(None);
+        let request = WatchCreateRequest {
             key: range.start().clone(),
             range_end: range.range_end(),
             start_revision,
             prev_kv,
             ..Default::default()
-        });
+        };
         Ok(Replay {
-            watcher,
+            watcher: client.watch(request.clone()),
+            client,
+            request,
+            first: *revisions.start(),
             last: *revisions.end(),
             events: Default::default(),
         })
@@ -63,7 +70,11 @@ impl Replay {
         let mut pause = PROGRESS_PAUSE;
         loop {
             if let Some(event) = self.events.next() {
-                return Ok(Some(kv::event(&event)?).filter(|event| event.kv.mod_revision <= self.last));
+                let event = kv::event(&event)?;
+                if event.kv.mod_revision < self.first {
+                    continue;
+                }
+                return Ok(Some(event).filter(|event| event.kv.mod_revision <= self.last));
             }
             let Ok(response) = tokio::time::timeout(pause, self.watcher.next()).await else {
                 if heard.elapsed() >= SILENCE_MAX {
@@ -74,7 +85,17 @@ impl Replay {
                 self.watcher.request_progress().await;
                 continue;
             };
-            let response = response?;
+            let response = match response {
+                // A recovery has skipped the first revision. Only a watch from before that gap passes it.
+                Err(client::Error::WatchEnded(end))
+                    if (self.request.start_revision + 1..=self.first).contains(&end.compact_revision) =>
+                {
+                    self.request.start_revision = end.compact_revision;
+                    self.watcher = self.client.watch(self.request.clone());
+                    continue;
+                }
+                response => response?,
+            };
             heard = Instant::now();
             if response.watch_id == PROGRESS_ID && response.header.unwrap_or_default().revision >= self.last {
                 return Ok(None);

@@ -366,3 +366,25 @@ async fn the_console_rolls_back_restores_and_imports() {
         assert_eq!(tab.errors, Vec::<String>::new());
     }
 }
+
+/// Fault: the list repeats the revisions before a recovery, or fails because the skipped ones count as compacted.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_of_revisions_continues_before_a_recovery() {
+    for is_compacted in [false, true] {
+        let mut it = Fixture::new(Cluster::start(1).await);
+        for key in ["old", "older", "before"] {
+            it.check(&format!("put app/{key} 1"), 0, "OK");
+        }
+        if is_compacted {
+            it.check("compaction 3", 0, "compacted");
+        }
+        let member = &mut it.cluster.members[0];
+        member.stop().await;
+        member.replace_flag("force-new-cluster", &["--force-new-cluster".to_owned()]);
+        member.start();
+        it.cluster.wait_ready().await;
+        it.check("put app/after 1", 0, "OK");
+        let list = it.check("rollback --all", 0, "app/after");
+        assert_eq!(list.matches("app/before").count(), 1, "{list}");
+    }
+}
