@@ -260,7 +260,8 @@ impl Handle {
 
     /// Lets this member vote and campaign, from the next tick on, although its log has lost synced entries or
     /// [was restored](crate::Options::is_restored). A leader that wins for that reason begins its term with `record`, which
-    /// must have one step and change no voter. `None` takes the permission back.
+    /// must have one step and change no voter. Only a record of up to 64 bytes reaches a leader other than this member. `None`
+    /// takes the permission back.
     pub fn give_up_lost_entries(&self, record: Option<ConfChange>) {
         *self.shared.record_of_loss.lock() = record.map(|change| change.encode().1.into());
     }

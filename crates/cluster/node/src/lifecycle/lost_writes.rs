@@ -10,6 +10,7 @@ use crate::capabilities::Capability;
 use crate::engine::state_machine::{encode_change, encode_step};
 use crate::error::fault;
 use crate::state::inner::NodeInner;
+use crate::state::loss::Loss;
 use crate::{Environment, Options};
 use membership::{Change, Member, Raise, next_revision};
 use model::{MemberId, Revision};
@@ -35,15 +36,6 @@ seeded_bugs::declare! {
         /// A member gives up synced entries without the operator's consent.
         LossAcceptedUnasked,
     }
-}
-
-/// The reason why a member may lack acknowledged writes at its start.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Loss {
-    /// Its data was restored, and has had no leader since.
-    Restore,
-    /// Its log has lost synced entries. `index` is the lowest value of the flag that accepts that.
-    Log { index: u64, is_accepted: bool },
 }
 
 impl Loss {
@@ -127,8 +119,12 @@ async fn wait_for_operator(node: &NodeInner, index: u64) {
     };
     // A member that has lost all entries knows no members at all.
     if others().is_empty() && node.state.cluster().member(node.member).is_some() {
+        let learners = match node.state.cluster().members().len() {
+            1 => "",
+            _ => " A learner or replica may, and can take over (docs/emergency.md).",
+        };
         return node.fail(Fault::other(format!(
-            "the log has lost writes that were acknowledged, and no other voter has them. If you have a backup, restore it \
+            "the log has lost writes that were acknowledged, and no other voter has them.{learners} If you have a backup, restore it \
              with `quorateutl member restore`; if the log's volume is not mounted, mount it. To continue without those \
              writes, start this member once with {flag}"
         )));
@@ -199,7 +195,7 @@ impl Support {
             Support::All | Support::Quorum => {
                 Some(encode_step(0, (Raise::KIND, node.member), raise.encode()))
             }
-            Support::Lacking => Some(note_of_fork(node.member)),
+            Support::Lacking => node.state.cluster().member(node.member).map(note_of_fork),
             Support::TooFewRespond => None,
         }
     }
@@ -237,13 +233,10 @@ async fn give_up(node: &NodeInner, loss: Loss) {
 
 /// Returns an entry that every program rejects without harm. Quorate takes the addition of a present member as the sign
 /// that revisions may be reused, and then resumes no watch across a compaction.
-fn note_of_fork(own: MemberId) -> ConfChange {
+fn note_of_fork(own: &Member) -> ConfChange {
     let member = Member {
-        id: own,
-        peer_urls: Vec::new(),
         is_learner: false,
-        name: String::new(),
-        client_urls: Vec::new(),
+        ..own.clone()
     };
     encode_change(0, &Change::Add(member))
 }
@@ -269,22 +262,16 @@ pub(crate) async fn hide_entries(node: Arc<NodeInner>) {
 mod tests {
     use super::*;
 
-    /// Fault: the candidate closes the connection of a voter, because a vote has room for only 64 bytes.
+    /// Fault: the raise never reaches the candidate, because a vote has room for only 64 bytes.
     #[test]
-    fn each_record_of_a_loss_fits_into_a_vote() {
-        let (own, lowest) = (
-            MemberId(u64::MAX),
-            next_revision::lowest_at(next_revision::PLAUSIBLE_MS.end - 1),
-        );
+    fn a_raise_fits_into_a_vote() {
         let raise = Raise {
-            lowest: Revision(lowest),
+            lowest: Revision(next_revision::lowest_at(next_revision::PLAUSIBLE_MS.end - 1)),
             has_unknown_past: false,
             has_unknown_member: false,
         };
         // The type, the member and the length of the context.
         const OTHER_FIELDS: usize = 2 + 11 + 2;
-        for context in [raise.encode(), note_of_fork(own).context] {
-            assert!(OTHER_FIELDS + context.len() <= 64, "{context:?}");
-        }
+        assert!(OTHER_FIELDS + raise.encode().len() <= 64);
     }
 }

@@ -1,7 +1,7 @@
 //! Starts a node: opens the log and the store, then starts the raft engine, the jobs and the tasks.
 
 use super::force_new_cluster;
-use super::lost_writes::{Loss, RecoveryBug, raise_now};
+use super::lost_writes::{RecoveryBug, raise_now};
 use crate::engine::observer::RaftObserver;
 use crate::engine::state_machine::{NodeStateMachine, raises_revision};
 use crate::error::{error_chain, fault};
@@ -10,6 +10,7 @@ use crate::logins::token_file;
 use crate::metrics::collector::NodeCollector;
 use crate::state::events::Events;
 use crate::state::inner::NodeInner;
+use crate::state::loss::Loss;
 use crate::state::shared::Shared;
 use crate::store::ActiveStore;
 use crate::store::data_dir::DataDir;

@@ -7,6 +7,7 @@ pub(crate) mod fitness;
 pub(crate) mod inner;
 mod latch;
 mod leadership;
+pub(crate) mod loss;
 pub(crate) mod password_checks;
 mod password_queue;
 pub(crate) mod shared;

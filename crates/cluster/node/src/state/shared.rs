@@ -68,7 +68,7 @@ pub(crate) struct Shared {
     /// Estimated seconds until the store reaches its quota; negative if unknown.
     pub seconds_until_full: AtomicI64,
     /// Why this member may have lacked acknowledged writes at its start.
-    pub loss: Option<crate::lifecycle::lost_writes::Loss>,
+    pub loss: Option<super::loss::Loss>,
     pub notifiers: Notifiers,
     pub wakeups: Wakeups,
 }

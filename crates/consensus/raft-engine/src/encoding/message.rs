@@ -16,7 +16,7 @@ use super::wire::{Fields, Malformed};
 const NUMBER_MAX: u64 = 1 << 62;
 
 /// Limit for contexts. Raft's own are campaign names and read contexts, all far shorter.
-const CONTEXT_BYTES_MAX: usize = 64;
+pub(crate) const CONTEXT_BYTES_MAX: usize = 64;
 
 /// Limit for snapshot data. It holds only a token of the sender; the state itself is sent as files.
 const SNAPSHOT_DATA_BYTES_MAX: usize = 1024;

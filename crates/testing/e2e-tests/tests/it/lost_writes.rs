@@ -176,9 +176,11 @@ async fn a_member_that_runs_etcd_survives_a_restore_whenever_it_starts() {
         (0..2).for_each(|member| set_program(&mut cluster, member, None));
         if is_late {
             cluster.members[..2].iter_mut().for_each(Member::start);
-            assert!(put(&cluster, 0, "new").await > lost);
+            cluster.wait_serving(0).await;
+            // It gets a snapshot that ends with the raise.
             cluster.members[2].start();
-            assert!(put(&cluster, 2, "newer").await > lost);
+            assert!(put(&cluster, 2, "new").await > lost);
+            cluster.assert_same_hash().await;
         } else {
             for member in [2, 0] {
                 cluster.members[member].start();

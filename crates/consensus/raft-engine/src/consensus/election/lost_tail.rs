@@ -20,6 +20,7 @@ use raft::eraftpb::{Message, MessageType};
 use seeded_bugs::seeded_bug;
 
 use crate::consensus::raft_node::RaftNode;
+use crate::encoding::message::CONTEXT_BYTES_MAX;
 use crate::{ConfChange, EngineBug, LogLossBug};
 
 /// Ticks between two messages about missing entries.
@@ -135,6 +136,7 @@ impl LostTail {
     #[seeded_bug(LogLossBug::VoteWithoutRecord, return raft.step(request))]
     pub fn step_vote_request(&self, raft: &mut RaftNode, request: Message) {
         let record = self.record_for((request.log_term, request.index));
+        let record = record.filter(|record| record.len() <= CONTEXT_BYTES_MAX);
         let earlier = raft.outbox().len();
         raft.step(request);
         for response in raft.outbox().iter_mut().skip(earlier) {
