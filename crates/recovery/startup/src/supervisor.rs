@@ -2,6 +2,7 @@
 
 mod history_file;
 mod initial_members;
+mod listed_members;
 mod polls;
 mod promotion;
 mod reports;

@@ -72,3 +72,18 @@ async fn learner_serves_only_serializable_reads() {
         "{refused}"
     );
 }
+
+/// Fault: a member whose second voter has not started yet counts as one that was bootstrapped alone by mistake.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_growing_member_restarts_with_the_new_list() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.add_member(false).await;
+    let list = format!("--initial-cluster={}", cluster.initial_cluster());
+    cluster.members[0].stop().await;
+    cluster.members[0].replace_flag("initial-cluster", &[list]);
+    cluster.members[0].start();
+    cluster.wait_serving(0).await;
+    cluster.members[1].start();
+    cluster.wait_ready().await;
+    cluster.assert_same_hash().await;
+}
