@@ -110,7 +110,7 @@ fn from_file(
     let mut settings = Settings::from_file_with(&bytes, flags.engines)
         .map_err(|error| SettingsError(format!("{place}: {error}")))?;
     let unknown_keys = (settings.ignored_values.iter_mut()).filter_map(|ignored| match &mut ignored.source {
-        Source::Unknown(message) => Some(message),
+        Source::Unknown(message) | Source::Repeated(message) => Some(message),
         Source::Flag | Source::Variable(_) => None,
     });
     for message in settings.warnings.iter_mut().chain(unknown_keys) {
@@ -174,7 +174,7 @@ fn warn_of_overridden(file: &str, settings: &Settings, config: &mut Config) -> R
         let name = match &ignored.source {
             Source::Flag => format!("--{}", flag.name),
             Source::Variable(name) => name.clone(),
-            Source::Unknown(_) => return None,
+            Source::Unknown(_) | Source::Repeated(_) => return None,
         };
         (!check::is_in_effect(flag, &ignored.value, settings, config)).then_some(name)
     });

@@ -123,7 +123,11 @@ impl<'a> Reader<'a> {
         for entry in entries {
             let path = join(group, &entry.key.to_lowercase());
             let invalid = |reason: String| entry.message(format!("{path}: {reason}"));
-            let mut is_repeated = entry.is_repeated;
+            let mut is_repeated = !entry.replaced.is_empty();
+            for value in &entry.replaced {
+                let values = unknown::replaced_values(&path, value, entry);
+                self.settings.ignored_values.extend(values);
+            }
             if let Some(flag) = flag_of(&path) {
                 is_repeated |= self.settings.is_set(flag.name);
                 self.read_flag(flag, &entry.value).map_err(invalid)?;

@@ -85,6 +85,12 @@ pub fn ignored_values(group: &str, entry: &Entry) -> Vec<Ignored> {
     // Other programs have keys such as `labels.name`.
     let is_vague = leaf.len() == 1 && !group.is_empty() && !super::is_group(group);
     let near = resembled(&whole).or_else(|| resembled(&leaf).filter(|_| !is_vague));
+    let shortened = [format!("initial-{path}"), format!("{path}-dir")];
+    let near = near.or_else(|| {
+        shortened
+            .iter()
+            .find_map(|name| resembled(&Vec::from_iter(words(name))))
+    });
     let is_about_backup = path == "destination" || whole.iter().any(|word| word.starts_with("backup"));
     let about_backup =
         flag::find("backup-destination").filter(|_| is_about_backup && !is_false(&entry.value));
@@ -110,6 +116,26 @@ pub fn ignored_values(group: &str, entry: &Entry) -> Vec<Ignored> {
         value,
         source: Source::Unknown(entry.message(message)),
     }]
+}
+
+/// Returns the settings in an earlier `value` at `path`, which the entry `by` replaces because it has the same key.
+pub fn replaced_values(path: &str, value: &Node, by: &Entry) -> Vec<Ignored> {
+    if let Node::Map(entries) = value {
+        let inner = |entry: &Entry| replaced_values(&join(path, &entry.key), &entry.value, by);
+        return entries.iter().flat_map(inner).collect();
+    }
+    let ignored = super::flag_of(path).and_then(|flag| {
+        let message = format!(
+            "{:?} is given twice, so the earlier {path:?} has no effect",
+            by.key
+        );
+        Some(Ignored {
+            flag: Some(flag.name),
+            value: text_of(flag, value).ok().filter(|text| !text.is_empty())?,
+            source: Source::Repeated(by.message(message)),
+        })
+    });
+    Vec::from_iter(ignored)
 }
 
 fn hint(group: &str, key: &str) -> String {

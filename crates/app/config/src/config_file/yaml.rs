@@ -31,8 +31,8 @@ pub struct Entry {
     pub line: Option<usize>,
     /// The value has an anchor, and an alias refers to it.
     pub is_template: bool,
-    /// An earlier entry had the same key.
-    pub is_repeated: bool,
+    /// The values of earlier entries with the same key.
+    pub replaced: Vec<Node>,
 }
 
 impl Entry {
@@ -210,7 +210,7 @@ impl<'de> Visitor<'de> for Reader<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Node, A::Error> {
         let mut entries: Vec<Entry> = Vec::new();
-        let mut own_keys = Vec::new();
+        let mut own_values: Vec<(String, Node)> = Vec::new();
         let mut insert = |entry: Entry| {
             entries.retain(|earlier| earlier.key != entry.key);
             entries.push(entry);
@@ -224,14 +224,16 @@ impl<'de> Visitor<'de> for Reader<'_> {
                 merged(value)?.into_iter().for_each(&mut insert);
                 continue;
             }
+            let earlier = own_values.iter().filter(|(earlier, _)| *earlier == key.text);
+            let replaced = earlier.map(|(_, value)| value.clone()).collect();
+            own_values.push((key.text.clone(), value.clone()));
             insert(Entry {
                 line: key.end.map(|end| self.source[..end].split('\n').count()),
                 is_template: key.is_before_used_anchor(self.source),
-                is_repeated: own_keys.contains(&key.text),
-                key: key.text.clone(),
+                replaced,
+                key: key.text,
                 value,
             });
-            own_keys.push(key.text);
         }
         Ok(Node::Map(entries))
     }

@@ -46,9 +46,13 @@ pub(crate) fn run(settings: &Settings, config: &mut Config) -> Result<(), Settin
             continue;
         }
         let origin = match ignored.source {
-            Source::Variable(_) if flag.is_some_and(|flag| settings.is_set(flag.name)) => Origin::Replaced,
+            Source::Variable(_) | Source::Repeated(_)
+                if flag.is_some_and(|flag| settings.is_set(flag.name)) =>
+            {
+                Origin::Replaced
+            }
             Source::Variable(_) => Origin::Environment,
-            Source::Flag | Source::Unknown(_) => Origin::Operator,
+            Source::Flag | Source::Unknown(_) | Source::Repeated(_) => Origin::Operator,
         };
         let stakes = stakes(ignored, flag, origin, config);
         let advice = advice(ignored, flag, config);
@@ -126,7 +130,7 @@ fn describe(ignored: &Ignored, flag: Option<&Flag>) -> String {
     match &ignored.source {
         Source::Flag => overridden(&format!("--{}", ignored.flag.unwrap_or_default())),
         Source::Variable(name) => overridden(name),
-        Source::Unknown(message) => {
+        Source::Unknown(message) | Source::Repeated(message) => {
             format!("{message} (the member would run without it; correct or remove it)")
         }
     }

@@ -28,6 +28,8 @@ pub(crate) enum Source {
     Variable(String),
     /// A key, variable or flag that sets nothing, with a message that says where it is and what was probably meant.
     Unknown(String),
+    /// A key that comes again later in its file, with a message that says where.
+    Repeated(String),
 }
 
 /// What a guarded setting decides.

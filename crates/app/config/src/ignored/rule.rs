@@ -27,7 +27,7 @@ pub(super) enum Origin {
     Operator,
     /// A variable beside a file that leaves the setting open. Units, images and charts set variables by themselves.
     Environment,
-    /// A variable beside a file that has its own value.
+    /// A variable beside a file that has its own value, or a key that a later line gives another value.
     Replaced,
 }
 

@@ -269,3 +269,30 @@ fn keys_that_say_nothing_else_are_harmless() {
         machine.starts(yaml, "");
     }
 }
+
+#[test]
+fn a_repeated_key_must_not_hide_a_setting() {
+    let machine = Machine::new();
+    let backups = "data-dir: @/data\nbackup:\n  destination: @/backup\nbackup:\n  retention: 720h";
+    machine.refuses(backups, "", "the earlier \"backup.destination\" has no effect");
+    machine.refuses("data-dir: @/data\ndata-dir: @/new", "", "is given twice");
+    // Scripts append their values to a template.
+    let appended = "name: a\ninitial-cluster-state: new\ndata-dir: @/template\n\
+                    name: b\ninitial-cluster-state: existing\ndata-dir: @/new";
+    machine.starts(appended, "");
+    machine.starts(
+        "data-dir: @/data\ndata-dir: @/data\nlog-level: info\nlog-level: warn",
+        "",
+    );
+}
+
+#[test]
+fn a_shortened_key_stops_a_new_member() {
+    let machine = Machine::new();
+    machine.refuses("data: @/new", "", "did you mean \"data-dir\"");
+    machine.refuses(
+        "data-dir: @/new\ncluster-state: existing",
+        "",
+        "initial-cluster-state",
+    );
+}
