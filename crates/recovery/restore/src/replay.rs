@@ -2,7 +2,6 @@
 
 use crate::continuity::{Head, link_after};
 use crate::member_store::{move_store, replace_cluster};
-use crate::users::{Rows, read_rows};
 use crate::{Context, Error, Event, MemberStoreBug, RestoreBug, Result, UsersBug};
 use apply::{Client, StateMachine};
 use archive::{Entry, KvHash, Object, Point, SnapshotName, Target, Timeline};
@@ -11,10 +10,11 @@ use model::{ClusterId, LogIndex, MemberId, Term};
 use seeded_bugs::seeded_bug;
 use std::fs::File;
 use std::io::{BufWriter, Write};
+use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::{Backend, Batch, ColumnFamily};
+use storage::{Backend, Batch, ColumnFamily, Snapshot};
 use tempfile::TempDir;
 
 /// Entries that are applied in one batch.
@@ -203,9 +203,9 @@ impl Replay {
 
     /// Replaces the rows of the auth column family by those of the state `from`.
     #[seeded_bug(UsersBug::DeletedUserStays, batch.delete(..) => ())]
-    pub(crate) fn replace_users(&mut self, from: (Timeline, Point), rows: Rows) -> Result<()> {
+    pub(crate) fn replace_users(&mut self, from: (Timeline, Point), rows: AuthRows) -> Result<()> {
         self.users_from = Some(from);
-        let old = read_rows(self.view().snapshot().as_ref())?;
+        let old = read_auth_rows(self.view().snapshot().as_ref())?;
         if old == rows {
             return Ok(());
         }
@@ -288,4 +288,19 @@ impl Replay {
         };
         write().map_err(|error| Error::store(&error))
     }
+}
+
+/// The keys and values of the auth column family.
+pub(crate) type AuthRows = Vec<(Vec<u8>, Vec<u8>)>;
+
+pub(crate) fn read_auth_rows(snapshot: &dyn Snapshot) -> Result<AuthRows> {
+    let read = || {
+        let mut rows = AuthRows::new();
+        let mut cursor = snapshot.scan(ColumnFamily::Auth, (Bound::Unbounded, Bound::Unbounded))?;
+        while let Some((key, value)) = cursor.next()? {
+            rows.push((key.to_vec(), value.to_vec()));
+        }
+        Ok::<_, storage::Error>(rows)
+    };
+    read().map_err(|error| Error::store(&error))
 }

@@ -1,31 +1,15 @@
 //! The newest users of a backup, which a restore keeps. People revoke a leaked password first, and restore afterwards.
 
+use crate::replay::{AuthRows, read_auth_rows};
 use crate::{Context, Error, Replay, Request, Result, UsersBug, restore};
 use archive::{PlanError, Point, Target, Timeline};
 use seeded_bugs::seeded_bug;
-use std::ops::Bound;
-use storage::{ColumnFamily, Snapshot};
-
-/// The keys and values of the auth column family.
-pub(crate) type Rows = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// Users, roles, passwords, whether authentication is enabled, and the auth revision, on which tokens depend.
 pub struct Users {
     timeline: Timeline,
     point: Point,
-    rows: Rows,
-}
-
-pub(crate) fn read_rows(snapshot: &dyn Snapshot) -> Result<Rows> {
-    let read = || {
-        let mut rows = Rows::new();
-        let mut cursor = snapshot.scan(ColumnFamily::Auth, (Bound::Unbounded, Bound::Unbounded))?;
-        while let Some((key, value)) = cursor.next()? {
-            rows.push((key.to_vec(), value.to_vec()));
-        }
-        Ok::<_, storage::Error>(rows)
-    };
-    read().map_err(|error| Error::store(&error))
+    rows: AuthRows,
 }
 
 /// Reads the users of the newest state, for a restore of `request`. Returns `None` if that asks for this very state.
@@ -57,7 +41,7 @@ pub fn newest_users(context: &Context<'_>, request: &Request) -> Result<Option<U
     Ok(Some(Users {
         timeline: replay.timeline(),
         point: replay.point(),
-        rows: read_rows(replay.view().snapshot().as_ref())?,
+        rows: read_auth_rows(replay.view().snapshot().as_ref())?,
     }))
 }
 
