@@ -33,7 +33,7 @@ pub struct PointInTime {
     pub point: Point,
     #[command(flatten)]
     pub users: Users,
-    /// Snapshot file to write. Without this flag, the command creates a data directory that can reuse revisions, so prefer member restore
+    /// Snapshot file to write. Without this flag, the command creates a data directory
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub output: Option<PathBuf>,
     #[command(flatten, next_help_heading = "Flags for creating a data directory instead")]

@@ -324,7 +324,7 @@ const PAGES: &[Page] = &[
         args: &[("FILE", "Snapshot to restore")],
         examples: &[
             (
-                "For a cluster whose clients keep running, use member restore, which never reuses a revision",
+                "To restore a member in place and keep its previous data, use member restore",
                 "quorateutl member restore backup.db --config-file=/etc/quorate/quorate.yaml",
             ),
             (
@@ -353,7 +353,7 @@ const PAGES: &[Page] = &[
                 "quorateutl restore --from=/mnt/backup --latest --output=latest.db",
             ),
             (
-                "To return a cluster to the time before a mistake, use member restore, which never reuses a revision",
+                "To return a cluster to the time before a mistake, use member restore",
                 "quorateutl member restore --config-file=/etc/quorate/quorate.yaml --to-time=2026-12-18T16:45:00Z",
             ),
         ],

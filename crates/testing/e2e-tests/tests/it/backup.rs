@@ -149,14 +149,17 @@ async fn a_lost_cluster_is_restored_to_any_point() {
     }
     new.start_all();
     new.wait_ready().await;
-    assert_eq!(new.assert_same_hash().await, before);
+    let raised = new.assert_same_hash().await;
+    assert!(raised > mistake, "{raised} has been used before");
+    let kept = new.client_of(0).await.hash_kv(before).await.unwrap().hash();
+    assert_eq!(kept, hash_before);
     let mut client = new.client().await;
     let account = client.get("account", None).await.unwrap();
     assert_eq!(account.kvs()[0].value_str().unwrap(), "100");
     assert_eq!(client.leases().await.unwrap().leases()[0].id(), lease);
     // The restored cluster continues with a history of its own.
     let after = put(&new, "account", "200").await;
-    assert_eq!(after, mistake);
+    assert_eq!(after, raised + 1);
     let timeline = eventually(TIMEOUT, async || {
         let rows = list(destination.path());
         let row = rows
@@ -440,7 +443,11 @@ async fn empty_members_found_the_cluster_from_its_backup() {
         cluster.members[0].kill();
         cluster.start_all();
         cluster.wait_ready().await;
-        assert_eq!(cluster.assert_same_hash().await, revision + 1_000_000_000);
+        let raised = cluster.assert_same_hash().await;
+        assert!(
+            raised > revision + 10_000_000_000_000,
+            "{raised} is behind the clock"
+        );
         assert_eq!(cluster.client().await.get("key0", None).await.unwrap().count(), 1);
     }
 

@@ -280,7 +280,6 @@ fn the_backup_tutorial_works() {
 #[test]
 fn the_page_on_migration_works() {
     let logged = "eventually grep -F \"$(sed 's/ 3[.].*//' <<<\"{}\")\" members.log";
-    let restored = "--name m1 --data-dir bumped --initial-cluster $CLUSTER --initial-advertise-peer-urls http://10.0.0.1:2380";
     follow_text(
         "migration",
         &text(&["migration", "offline-migration"]),
@@ -308,10 +307,6 @@ fn the_page_on_migration_works() {
             (
                 "quoratectl --endpoints http://10.0.0.1:2379 endpoint hashkv",
                 "move; {} | cut -d ' ' -f 2 | uniq | cmp - <(quorateutl hashkv backup.db | cut -d ' ' -f 1)",
-            ),
-            (
-                "quorateutl snapshot restore backup.db --bump",
-                &format!("{{}} {restored}"),
             ),
             (
                 "etcdutl snapshot restore",

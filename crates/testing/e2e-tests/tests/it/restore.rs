@@ -99,7 +99,8 @@ async fn snapshot_restores_to_three_members() {
     }
     new.start_all();
     new.wait_ready().await;
-    assert_eq!(new.assert_same_hash().await, revision);
+    let raised = new.assert_same_hash().await;
+    assert!(raised > revision + 1_000_000_000, "{raised}");
     let mut client = new.client().await;
     let found = client.hash_kv(revision).await.unwrap();
     assert_eq!((found.hash(), found.compact_version()), (hash, 30));
@@ -113,7 +114,7 @@ async fn snapshot_restores_to_three_members() {
     let lease = leases.leases()[0].id();
     assert_eq!(client.user_get("ada").await.unwrap().roles(), ["reader"]);
     let put = client.put("after", "x", None).await.unwrap();
-    assert_eq!(put.header().unwrap().revision(), revision + 1);
+    assert_eq!(put.header().unwrap().revision(), raised + 1);
     // The key is still attached to its lease.
     client.lease_revoke(lease).await.unwrap();
     assert!(client.get("leased", None).await.unwrap().kvs().is_empty());
@@ -143,6 +144,7 @@ async fn bumped_revision_marks_old_revisions_compacted() {
         "--bump-revision",
         "1000000",
         "--mark-compacted",
+        "--unsafe-allow=keep-revision",
     ]);
     new.start_all();
     new.wait_ready().await;

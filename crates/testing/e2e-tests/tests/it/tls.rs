@@ -499,6 +499,7 @@ async fn peer_with_disallowed_name_is_rejected() {
     let mut setup = Setup::default()
         .secure(false, true)
         .flag("--peer-client-cert-auth")
+        .flag("--unsafe-allow=partial-bootstrap")
         .flag(&format!("--peer-trusted-ca-file={}", authority.file()));
     for (member, name) in ["inside", "inside", "outside"].into_iter().enumerate() {
         let identity = authority.issue(name, 1);
