@@ -234,7 +234,7 @@ fn model_of(node: &node::Handle) -> Result<KvModel, Violation> {
     view.export(|at, kind, kv| {
         let kv = KeyValue::decode(kv)?;
         // The marker of a raise, which clients never see.
-        if !kv.key.starts_with(b"\0") {
+        if !kv.key.starts_with(b"\0quorate/raised/") {
             model.load(at.main.0, kv, kind == model::EventKind::Delete);
         }
         Ok::<_, Box<dyn std::error::Error>>(())
