@@ -9,7 +9,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Completes when the voters that aren't outdated are no majority. A member that serves clients never waits for this: it
 /// only refuses those peers.
-pub async fn prevent_quorum(node: &Handle, peers: &Peers) -> anyhow::Error {
+pub(crate) async fn prevent_quorum(node: &Handle, peers: &Peers) -> anyhow::Error {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         // A member that replays its log lists the voters of earlier times.

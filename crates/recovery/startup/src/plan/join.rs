@@ -46,7 +46,7 @@ pub(super) fn decide(
         Err(_) if settings.is_existing && facts.aliases.is_none() && settings.target_voters.is_none() => {
             return Step::Resolve(Box::new(clusters[0].newest().profile.clone()));
         }
-        Err(step) => return step,
+        Err(step) => return *step,
     };
     let listed = cluster
         .all
@@ -186,7 +186,7 @@ fn choose<'a, 'b>(
     empty: &Empty,
     own: &[String],
     clusters: &'b [Responders<'a>],
-) -> Result<&'b Responders<'a>, Step> {
+) -> Result<&'b Responders<'a>, Box<Step>> {
     let is_seeded = |cluster: &Responders<'_>| !cluster.seeded_urls(initial).is_empty();
     let entry = |cluster: &Responders<'a>| cluster.profiles().find_map(|other| other.member_at(own));
     let has_listed = |Responder { url, profile }: &Responder<'_>| {
@@ -221,15 +221,15 @@ fn choose<'a, 'b>(
         .filter(|cluster| Some(rank(cluster)) == best);
     match (meant.next(), meant.next()) {
         (Some(cluster), None) => Ok(cluster),
-        (Some(one), Some(other)) => Err(Step::WaitReworded {
+        (Some(one), Some(other)) => Err(Box::new(Step::WaitReworded {
             reason: format!(
                 "the members at {} and {} have diverged, and both could be meant; stop one of them",
                 one.newest().url,
                 other.newest().url
             ),
             formerly: "have different histories",
-        }),
-        (None, _) => Err(not_listed(settings, clusters)),
+        })),
+        (None, _) => Err(Box::new(not_listed(settings, clusters))),
     }
 }
 

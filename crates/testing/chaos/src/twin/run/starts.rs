@@ -20,14 +20,14 @@ struct Bootstrap {
 }
 
 #[derive(Default)]
-pub struct Starts {
+pub(super) struct Starts {
     directories: BTreeMap<usize, Directory>,
     bootstraps: Vec<Bootstrap>,
 }
 
 impl Starts {
     /// Notes the start of a machine at `address`.
-    pub fn on_start(
+    pub(super) fn on_start(
         &mut self,
         (machine, address): (usize, usize),
         settings: &Settings,
@@ -64,7 +64,7 @@ impl Starts {
     }
 
     /// Notes that the operator waits for a member with these settings, while the machines at some addresses are stalled.
-    pub fn on_await(&mut self, settings: &Settings, stalled: &BTreeSet<usize>) -> Option<UnsafeStart> {
+    pub(super) fn on_await(&mut self, settings: &Settings, stalled: &BTreeSet<usize>) -> Option<UnsafeStart> {
         let bootstrap = self.bootstraps.swap_remove(self.position(settings)?);
         let (present, listed) = (
             bootstrap.started.difference(stalled).count(),
@@ -73,12 +73,12 @@ impl Starts {
         (present > listed / 2 && present < listed).then_some(UnsafeStart::PartialBootstrap)
     }
 
-    pub fn on_member_change(&mut self, machine: usize) {
+    pub(super) fn on_member_change(&mut self, machine: usize) {
         self.directories.entry(machine).or_default().is_alone = false;
     }
 
     /// Notes that a machine gets a copy of the files of `source`, or loses its own.
-    pub fn on_new_files(&mut self, machine: usize, source: Option<usize>) {
+    pub(super) fn on_new_files(&mut self, machine: usize, source: Option<usize>) {
         let copied = source.and_then(|source| self.directories.get(&source).copied());
         self.directories.insert(machine, copied.unwrap_or_default());
     }
