@@ -471,7 +471,7 @@ pub fn parse(args: Vec<OsString>, engines: Engines) -> Result<(Cli, String)> {
         grammar(engines),
         || documented(engines),
         GROUPS,
-        &["write-out", "timeout"],
+        &["write-out", "timeout", "unsafe-allow"],
     )?;
     let cli = Cli::from_arg_matches(&matches).map_err(ctl::Failure::error)?;
     Ok((cli, manual::command_name(&program_name(), &matches)))

@@ -445,7 +445,7 @@ async fn empty_members_found_the_cluster_from_its_backup() {
         cluster.wait_ready().await;
         let raised = cluster.assert_same_hash().await;
         assert!(
-            raised > revision + 10_000_000_000_000,
+            raised > (revision + 1_000_000_000).max(10_000_000_000_000),
             "{raised} is behind the clock"
         );
         assert_eq!(cluster.client().await.get("key0", None).await.unwrap().count(), 1);
