@@ -65,7 +65,7 @@ seeded_bugs::test_detection!(outdated_force_requests_are_detected, startup::Forc
 
 fn lose_watched_writes() -> Result<u64, String> {
     let plot = Plot::Operator(Some("lose a watched write"));
-    let reports = (0..12)
+    let reports = (0..30)
         .map(|seed| run_seed(seed, Some(plot.config(seed)), false).map_err(|failure| failure.to_string()));
     reports
         .map(|report| Ok(report?.totals["watchers of lost writes"]))
@@ -73,7 +73,7 @@ fn lose_watched_writes() -> Result<u64, String> {
 }
 
 full_tests! {
-    the_watcher_of_a_lost_write_lists_again => assert!(lose_watched_writes().unwrap() >= 4),
+    the_watcher_of_a_lost_write_lists_again => assert!(lose_watched_writes().unwrap() >= 10),
 }
 
 #[cfg(feature = "bugs")]
