@@ -192,6 +192,8 @@ pub(crate) async fn restore(store: Store, cluster: &mut Cluster) {
         .output()
         .unwrap();
     assert!(output.status.success(), "{output:?}");
+    // The client must notice reused revisions by itself, because etcd doesn't tell it.
+    member.set_env(&[("QUORATE_UNSAFE_ALLOW", "keep-revision")]);
     member.start();
     cluster.wait_ready().await;
 }
