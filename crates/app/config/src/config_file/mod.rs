@@ -64,6 +64,7 @@ pub fn parse(text: &str, engines: Engines) -> Result<Settings, SettingsError> {
         mut settings,
         mut unknown,
     } = reader;
+    unknown::judge_repeated(&settings).map_err(SettingsError)?;
     unknown.sort_by_key(|(_, entry)| entry.line);
     for (group, entry) in unknown {
         let warning = unknown::judge(&group, entry, &settings).map_err(SettingsError)?;

@@ -85,12 +85,13 @@ pub fn ignored_values(group: &str, entry: &Entry) -> Vec<Ignored> {
     // Other programs have keys such as `labels.name`.
     let is_vague = leaf.len() == 1 && !group.is_empty() && !super::is_group(group);
     let near = resembled(&whole).or_else(|| resembled(&leaf).filter(|_| !is_vague));
-    let shortened = [format!("initial-{path}"), format!("{path}-dir")];
-    let near = near.or_else(|| {
-        shortened
-            .iter()
-            .find_map(|name| resembled(&Vec::from_iter(words(name))))
-    });
+    // A single word such as `cluster` or `wal` can mean anything, unless its value is a path.
+    let unshortened = match &entry.value {
+        _ if whole.len() > 1 => Some(format!("initial-{path}")),
+        Node::Scalar { text, .. } if text.contains('/') => Some(format!("{path}-dir")),
+        _ => None,
+    };
+    let near = near.or_else(|| resembled(&Vec::from_iter(words(&unshortened?))));
     let is_about_backup = path == "destination" || whole.iter().any(|word| word.starts_with("backup"));
     let about_backup =
         flag::find("backup-destination").filter(|_| is_about_backup && !is_false(&entry.value));
@@ -136,6 +137,22 @@ pub fn replaced_values(path: &str, value: &Node, by: &Entry) -> Vec<Ignored> {
         })
     });
     Vec::from_iter(ignored)
+}
+
+/// Fails if a repeated group has dropped a security setting. `settings` has all known keys of the file.
+pub fn judge_repeated(settings: &Settings) -> Result<(), String> {
+    for ignored in &settings.ignored_values {
+        if let (Source::Repeated(message), Some(flag)) = (&ignored.source, ignored.flag.and_then(flag::find))
+            && is_security_key(flag.key)
+            && !settings.is_set(flag.name)
+            && ignored.value != flag.default
+        {
+            return Err(format!(
+                "{message} (the member would run without this security setting; merge the two)"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn hint(group: &str, key: &str) -> String {

@@ -276,6 +276,10 @@ fn a_repeated_key_must_not_hide_a_setting() {
     let backups = "data-dir: @/data\nbackup:\n  destination: @/backup\nbackup:\n  retention: 720h";
     machine.refuses(backups, "", "the earlier \"backup.destination\" has no effect");
     machine.refuses("data-dir: @/data\ndata-dir: @/new", "", "is given twice");
+    let tls = "data-dir: @/data\nclient-transport-security: {auto-tls: true, client-cert-auth: true}\n\
+               client-transport-security: {auto-tls: true}";
+    machine.refuses(tls, "", "without this security setting");
+    machine.starts(&tls.replace("auth: true", "auth: false"), "");
     // Scripts append their values to a template.
     let appended = "name: a\ninitial-cluster-state: new\ndata-dir: @/template\n\
                     name: b\ninitial-cluster-state: existing\ndata-dir: @/new";
@@ -289,6 +293,7 @@ fn a_repeated_key_must_not_hide_a_setting() {
 #[test]
 fn a_shortened_key_stops_a_new_member() {
     let machine = Machine::new();
+    machine.starts("data-dir: @/new\ncluster: prod\nwal: true", "");
     machine.refuses("data: @/new", "", "did you mean \"data-dir\"");
     machine.refuses(
         "data-dir: @/new\ncluster-state: existing",
