@@ -10,6 +10,7 @@
 //!                                               and in format 3 the last revision of format 2 (8)
 //! meta      "mvcc/sweep"                     -> finished, target, next main, next sub, reclaimed (8 each)
 //! meta      "mvcc/floor"                     -> floor, compacted (8 each), the row of "mvcc/sweep"
+//! meta      "mvcc/gaps"                      -> the revisions that recoveries have skipped, see history/gaps.rs
 //! meta      "mvcc/deleted"                   -> number of the following rows, bytes added since their last merge (4 each)
 //! meta      "mvcc/deleted/", number (4)      -> spans of keys with compacted deletions, see compaction/spans.rs
 //! meta      "mvcc/undo/", number (8)         -> the rows that a spilled batch has replaced, see write/undo.rs
