@@ -14,17 +14,40 @@ pub enum Unsafe {
     KeepRevision,
     /// A majority of the listed members creates a new cluster.
     PartialBootstrap,
+    /// A listener that other machines can reach has no TLS, although certificates are required.
+    PlainListener,
+    /// Any CA of the system can issue the certificates that are required.
+    SystemCas,
+    /// Peers need no proof, although clients need one.
+    OpenPeers,
+    /// A member without a quorum gives a snapshot to an anonymous client.
+    SnapshotWithoutQuorum,
+    /// The namespace of a gRPC proxy doesn't cover locks, elections and snapshots.
+    GlobalLocks,
 }
 
 impl Unsafe {
     /// All behaviors, in the order of the manual's table.
-    pub const ALL: &[Unsafe] = &[Unsafe::KeepRevision, Unsafe::PartialBootstrap];
+    pub const ALL: &[Unsafe] = &[
+        Unsafe::KeepRevision,
+        Unsafe::PartialBootstrap,
+        Unsafe::PlainListener,
+        Unsafe::SystemCas,
+        Unsafe::OpenPeers,
+        Unsafe::SnapshotWithoutQuorum,
+        Unsafe::GlobalLocks,
+    ];
 
     /// Returns the name in the setting.
     pub fn name(self) -> &'static str {
         match self {
             Unsafe::KeepRevision => "keep-revision",
             Unsafe::PartialBootstrap => "partial-bootstrap",
+            Unsafe::PlainListener => "plain-listener",
+            Unsafe::SystemCas => "system-cas",
+            Unsafe::OpenPeers => "open-peers",
+            Unsafe::SnapshotWithoutQuorum => "snapshot-without-quorum",
+            Unsafe::GlobalLocks => "global-locks",
         }
     }
 }
