@@ -304,6 +304,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps rejecting logins or lease renewals"
           runbook_url: http://localhost:2379/console/docs/monitoring.md#authfailures
+      - alert: OpenPeerPort
+        expr: quorate_problem{kind="open_peer_port"} == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Anyone who can reach the peer port of {{ $labels.instance }} has full access"
+          runbook_url: http://localhost:2379/console/docs/monitoring.md#openpeerport
       - alert: SettingsDoNotFit
         expr: quorate_problem{kind="settings"} == 1
         for: 1m

@@ -15,14 +15,14 @@ use futures::stream::BoxStream;
 use membership::{Cluster, Member, Version};
 use model::{ClusterId, EventQueue, MemberEvent, MemberId};
 use node::StoreOpener;
-use peer::{Connector, FetchError, IncomingConnection, JoinRequest, Prober, StoreRequest};
+use peer::{Authenticator, Connector, FetchError, IncomingConnection, JoinRequest, Prober, StoreRequest};
 use startup::data_dir::{KnownMembers, NewMember, Staging};
 use startup::founding::Stage;
 use startup::{
     Activity, Addition, Environment, Fetched, Initial, Network, NewReplica, Restored, StartupState, engines,
 };
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -37,6 +37,7 @@ pub struct Process<'a> {
     open_store: StoreOpener,
     service: &'a ServiceManager,
     pub connector: Arc<dyn Connector>,
+    authenticator: Arc<OnceLock<Arc<Authenticator>>>,
     pub enrollment: replica::Enrollment,
     pub(crate) events: EventQueue,
     ports: Option<Ports>,
@@ -62,11 +63,31 @@ impl<'a> Process<'a> {
             config,
             open_store,
             service,
+            authenticator: Arc::default(),
             enrollment: replica::Enrollment::default(),
             events,
             ports: None,
             notification: None,
         })
+    }
+
+    /// Returns the keys of the member that this start has turned out to be.
+    pub(crate) fn authenticator(&self, own: (ClusterId, MemberId)) -> Arc<Authenticator> {
+        let open = || Authenticator::open(&self.config.data_dir, own, self.connector.clone());
+        self.authenticator.get_or_init(open).clone()
+    }
+
+    /// Runs `request` while the peer URLs serve the key of this member, whose ports are closed during a repair.
+    async fn while_serving_key<T>(
+        &self,
+        own: &Authenticator,
+        request: impl Future<Output = T>,
+    ) -> anyhow::Result<T> {
+        let mut incoming = futures::stream::select_all(Listeners::open(self.config)?.peers).boxed();
+        tokio::select! {
+            result = request => Ok(result),
+            () = peer::serve_key(&mut incoming, own) => bail!("the peer port was closed"),
+        }
     }
 
     /// Returns the listeners for clients and peers, after the start has opened them.
@@ -102,7 +123,7 @@ impl Environment for Process<'_> {
     }
 
     fn network(&self) -> Arc<dyn Network> {
-        Arc::new(Prober::new(self.connector.clone()))
+        Arc::new(Prober::new(self.connector.clone(), self.authenticator.clone()))
     }
 
     fn listen(&mut self, startup_state: StartupState) -> Result<(), String> {
@@ -166,7 +187,7 @@ impl Environment for Process<'_> {
             peer_urls: texts(&self.config.advertise_peer),
             nonce,
         };
-        let (member, leader) = ask_leader(&*self.connector, urls, &request).await?;
+        let (member, leader) = ask_leader(&*self.connector, None, urls, &request).await?;
         Ok((member, leader.to_owned()))
     }
 
@@ -216,16 +237,18 @@ impl Environment for Process<'_> {
             }
             Ok(())
         };
-        match peer::fetch_store_on(
-            engine,
-            &*self.connector,
-            url,
-            (cluster, stage),
-            needed,
-            &request.dir,
-        )
-        .await
-        {
+        let own = Authenticator::open(&self.config.data_dir, (cluster, member), self.connector.clone());
+        let (connector, source) = (&*self.connector, (engine, Some(&*own)));
+        let fetch = || peer::fetch_store(source, connector, url, (cluster, stage), needed, &request.dir);
+        let fetched = match fetch().await {
+            // Its key is new, or was lost with the other files.
+            Err(FetchError::Unproven) => match self.while_serving_key(&own, fetch_again(fetch)).await {
+                Ok(fetched) => fetched,
+                Err(error) => return Fetched::Failed(text(error)),
+            },
+            fetched => fetched,
+        };
+        match fetched {
             Ok(bytes) => match blocking(convert).await {
                 Ok(()) => Fetched::Bytes(bytes),
                 Err(error) => Fetched::Failed(format!("cannot convert the store: {error:#}")),
@@ -253,6 +276,12 @@ impl Environment for Process<'_> {
     fn record(&self, event: MemberEvent) {
         self.events.push(self.time_of_day(), event);
     }
+}
+
+/// Repeats a request after the time for which a member remembers that it could not fetch this one's key.
+async fn fetch_again<F: Future>(fetch: impl Fn() -> F) -> F::Output {
+    tokio::time::sleep(std::time::Duration::from_millis(250)).await;
+    fetch().await
 }
 
 /// Checks that this server may join the cluster of the member at `url`.

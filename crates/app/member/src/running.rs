@@ -2,7 +2,7 @@
 
 use crate::cluster::peer_bridge::{PeerRequestHandler, StatusBridge};
 use crate::cluster::replacement::JoinHandler;
-use crate::cluster::{inherited_quota, mixed_cluster, outdated};
+use crate::cluster::{inherited_quota, mixed_cluster, outdated, peer_access};
 use crate::data::continuous_backup::{ContinuousBackup, RunningBackup};
 use crate::data::etcd_database::Converter;
 use crate::data::repairs::{self, Corrupt};
@@ -21,7 +21,7 @@ use config::address::texts;
 use config::command_line::ETCD_VERSION;
 use futures::FutureExt;
 use node::{Bootstrap, Handle, StoreOpener, WeakHandle};
-use peer::{Connector, Identity};
+use peer::{Authenticator, Connector, Identity};
 use prometheus::Registry;
 use rafthttp::{MixedOptions, Peers};
 use startup::{Cause, Fault, Started, Supervisor};
@@ -72,7 +72,7 @@ impl Prepared {
         &self,
         config: &Config,
         started: &Started,
-        connector: Arc<dyn Connector>,
+        (connector, authenticator): (Arc<dyn Connector>, Arc<Authenticator>),
         node: Arc<OnceLock<WeakHandle>>,
     ) -> anyhow::Result<Peers> {
         let mixed = config
@@ -90,6 +90,7 @@ impl Prepared {
                 peer_urls: texts(&config.advertise_peer),
             },
             connector,
+            authenticator: Some(authenticator),
             snapshot_dir: config.data_dir.join("member/received"),
             connect_timeout: Duration::from_secs(1) + config.election_timeout,
             request_timeout: Duration::from_secs(5) + 2 * config.election_timeout,
@@ -143,13 +144,15 @@ impl Running {
             .map(|settings| TraceExport::start(settings, started.identity.member, registry))
             .transpose()?;
         let weak_node = Arc::new(OnceLock::new());
-        let peers = prepared.peers(config, &started, connector.clone(), weak_node.clone())?;
+        let authenticator = process.authenticator((started.identity.cluster, started.identity.member));
+        let network = (connector.clone(), authenticator.clone());
+        let peers = prepared.peers(config, &started, network.clone(), weak_node.clone())?;
         peers.attach_founding(started.supervisor.clone());
         let mut options = node_options(
             config,
             &started,
             &peers,
-            connector.clone(),
+            network,
             prepared.open_store.clone(),
             prepared.tokens.clone(),
             registry.clone(),
@@ -161,6 +164,7 @@ impl Running {
         let (clients, incoming) = process.into_ports().await?;
         let node = inherited_quota::start_node(config, options)?;
         node.set_open_to_clients(false);
+        peer_access::attach(&authenticator, config, &node, &started.supervisor);
         node.watch_hub()
             .limit_watcher_bytes(crate::options::watcher_bytes_max(config));
         node.raft().set_leader_priority(config.leader_priority);
@@ -200,7 +204,7 @@ impl Running {
         let handler = Arc::new(PeerRequestHandler {
             node: node.weak(),
             status: Arc::clone(&status),
-            joins: JoinHandler::start(config, &node, connector.clone()),
+            joins: JoinHandler::start(config, &node, connector.clone(), authenticator),
         });
         let (server, (stop, stopped)) = (peers.clone(), oneshot::channel());
         let serving = async move {

@@ -15,8 +15,7 @@
 //! `proto/peer.proto`. Besides the `Peer` service, they include:
 //!
 //! - `LeaseHandover` passes the remaining lease TTLs to the next leader.
-//! - `Diagnosis` reports a member's problems and peer connections to another member's console. This report only
-//!   names rejected clients if the `/version` of the member that asks shows Quorate 0.5 or later.
+//! - `Diagnosis` reports a member's problems and peer connections to another member's console.
 //! - `Observer` reports the lease owners, watchers, load and rejected clients that a member has seen.
 //! - `Logins` lists the simple tokens that are in use, as explained in `auth/src/simple/sharing.rs`.
 //!
@@ -30,6 +29,7 @@
 //! | `quorate-version` | the etcd version of the sender | |
 //! | `quorate-peer-urls` | up to 16 URLs of the sender | can reply before it has applied the entry that adds the sender |
 //! | `quorate-founding`, `quorate-process` | the sender's founding ID, and a number for its process | rejects a sender until it has compared their histories |
+//! | `quorate-proof` | a signature of the sender (`proof/mod.rs`) | rejects the request without one, if clients need credentials |
 //!
 //! The response to a probe includes the member's clock in `quorate-time-ms`. Every HTTP response includes
 //! `x-etcd-cluster-id`.
@@ -39,6 +39,7 @@
 //! | Path | Purpose | If the peer lacks it |
 //! | --- | --- | --- |
 //! | `GET /quorate/raft`, with `Upgrade: quorate-raft/1` | Raft messages without HTTP/2 (`connection/direct`). A sender can open several such streams | messages use the `Raft` gRPC method |
+//! | `GET`, `POST /quorate/key` | the member's public key | the port is open to anyone |
 //! | `GET /quorate/capabilities` | the names of the member's capabilities (`node/src/capabilities.rs`), as a JSON array | they are inferred from its store format |
 //! | `GET /quorate/store-format` | the newest store format that the member accepts in a snapshot | it gets format 2, or an export in etcd's format if it is running etcd |
 //! | `GET /quorate/store-engine` | name and key limit of its storage engine | it gets the files of the sender's engine |
@@ -65,6 +66,7 @@ mod identity;
 mod metrics;
 mod net;
 mod peers;
+mod proof;
 mod release;
 mod server;
 mod shared;
@@ -80,22 +82,21 @@ pub use handlers::requests::{JoinRequest, JoinResponse, Requests, StoreEngine, S
 pub use http::additions::LearnerAddition;
 pub use http::foundings::{Founding, founding_of};
 pub use http::join::{
-    HeardClusters, clusters_heard_by, nonce_of, request_join, serve_during_startup, serve_empty, serve_nonce,
+    HeardClusters, clusters_heard_by, nonce_of, request_join, serve_during_startup, serve_nonce,
 };
 pub use http::probe::Prober;
 pub use http::{ClusterMembers, members_from_json, members_of, members_to_json, version_of};
 pub use identity::Identity;
 pub use net::{BoxIo, Connector, IncomingConnection, Io, Plain, accept_tcp, connect_tcp, unix_path};
 pub use peers::{Options, Peers};
+pub use proof::wire::serve_key;
+pub use proof::{Authenticator, Demand, ProofBug, Roster, Successors};
 pub use release::Outdated;
 pub use server::connection_handle::ConnectionHandle;
-pub use snapshot::fetch::{FetchError, fetch_store, fetch_store_on};
+pub use snapshot::fetch::{FetchError, fetch_store};
 
 /// Re-exported for implementations of [`Requests`].
 pub use raft_engine::Checkpoint;
 
 /// Re-exported for implementations of [`Requests`].
 pub use tonic::async_trait;
-
-/// The earlier name of [`serve_during_startup`].
-pub use http::join::serve_during_startup as serve_lobby;

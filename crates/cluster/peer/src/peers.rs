@@ -1,19 +1,22 @@
 //! The transport as its owner sees it: the list of other members, the listener, and raft's [`Transport`].
 
-use crate::connection::dial;
+use crate::connection::{beats, dial};
 use crate::metrics::Metrics;
 use crate::server::listener;
 use crate::server::service::Service;
 use crate::shared::Shared;
 use crate::snapshot::receive::Receiver;
 use crate::snapshot::send::send;
-use crate::{Connector, EtcdProtocol, Founding, Identity, Inbox, IncomingConnection, Outdated, Requests};
+use crate::{
+    Authenticator, Connector, EtcdProtocol, Founding, Identity, Inbox, IncomingConnection, Outdated, Requests,
+};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use model::MemberId;
 use parking_lot::RwLock;
 use raft_engine::{Checkpoint, Transport};
 use startup::founding::Stage;
+use std::convert::Infallible;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
@@ -31,6 +34,8 @@ pub struct Options {
     pub identity: Identity,
     /// Opens connections to peers.
     pub connector: Arc<dyn Connector>,
+    /// Proves this member, and checks the others. Without one, the port is open to anyone.
+    pub authenticator: Option<Arc<Authenticator>>,
     /// Directory for received snapshots; emptied at start. Must be on the file system of the store.
     pub snapshot_dir: PathBuf,
     /// Timeout for connecting.
@@ -65,6 +70,7 @@ impl Peers {
             metrics,
             identity: options.identity,
             connector: options.connector,
+            authenticator: options.authenticator,
             connect_timeout: options.connect_timeout,
             snapshot_rate: options.snapshot_rate,
             runtime: Handle::current(),
@@ -126,6 +132,23 @@ impl Peers {
         if let Some(peer) = peer {
             peer.stop();
             self.shared.metrics.forget(id);
+            self.shared.authenticator.iter().for_each(|it| it.forget(id));
+        }
+    }
+
+    /// Calls `remove` for each member that has named itself while the port was open, and has no proof. Never completes.
+    pub async fn find_strangers(
+        &self,
+        members: impl Fn() -> Vec<MemberId>,
+        remove: impl Fn(MemberId),
+    ) -> Infallible {
+        let mut beats = beats();
+        loop {
+            beats.tick().await;
+            if let Some(authenticator) = &self.shared.authenticator {
+                let strangers = members().into_iter().filter(|id| !authenticator.knows(*id));
+                strangers.for_each(&remove);
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use crate::connection::outbox::sender_of;
 use crate::connection::peer::PeerConnection;
 use crate::metrics::Metrics;
 use crate::snapshot::receive::Receiver;
-use crate::{Connector, EtcdProtocol, Identity, Inbox, checksum};
+use crate::{Authenticator, Connector, EtcdProtocol, Identity, Inbox, checksum};
 use api::quorate::peer::RaftBatch;
 use model::MemberId;
 use parking_lot::RwLock;
@@ -21,6 +21,7 @@ use tonic::Status;
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
     pub(crate) connector: Arc<dyn Connector>,
+    pub(crate) authenticator: Option<Arc<Authenticator>>,
     pub(crate) connect_timeout: Duration,
     pub(crate) snapshot_rate: u64,
     pub(crate) runtime: Handle,
@@ -51,6 +52,11 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn peer(&self, id: MemberId) -> Option<Arc<PeerConnection>> {
         self.peers.read().get(&id.0).cloned()
+    }
+
+    /// Returns whether strangers must be kept from changing anything.
+    pub(crate) fn is_strict(&self) -> bool {
+        self.authenticator.as_ref().is_some_and(|it| it.is_strict())
     }
 
     /// Logs the first request of a member that runs etcd. It will repeat them ten times a second.

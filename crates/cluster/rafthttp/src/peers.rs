@@ -169,7 +169,10 @@ impl Peers {
                 requests: requests.clone(),
             }));
         }
-        self.quorate.serve(incoming, requests, stop).await;
+        tokio::select! {
+            () = self.quorate.serve(incoming, requests, stop) => {}
+            never = self.quorate.find_strangers(|| self.members(), |id| self.remove(id)) => match never {},
+        }
     }
 
     /// Renews leases at `leader`, in order. Returns the TTLs of the first ones, at least of one.

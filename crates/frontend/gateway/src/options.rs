@@ -76,6 +76,8 @@ pub struct Options {
     pub not_serving_on_defragment: bool,
     /// Creates backups. If `None`, `Maintenance/Snapshot` is unimplemented.
     pub snapshot_writer: Option<SnapshotWriter>,
+    /// Whether a member without a quorum gives a snapshot to a client that has neither a login nor a certificate.
+    pub snapshots_without_quorum: bool,
     /// Server version in etcd's numbering, reported by `/version`.
     pub version: String,
     /// `--enable-discovery-service`: serves discovery URLs under `/new` and `/discovery/`.
@@ -201,6 +203,7 @@ impl Default for Options {
             cors: Vec::new(),
             hosts: vec!["*".into()],
             certificate_users: false,
+            snapshots_without_quorum: false,
             not_serving_on_defragment: false,
             snapshot_writer: None,
             version: "3.7.1".into(),

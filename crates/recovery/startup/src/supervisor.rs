@@ -144,6 +144,11 @@ impl Supervisor {
         &self.stage.1
     }
 
+    /// Returns the last list of members that had this one before its start, or the list with which it has joined.
+    pub fn members_at_start(&self) -> &[membership::Member] {
+        &self.initial.history.members
+    }
+
     /// Returns the number with which this process identifies its requests.
     pub fn process(&self) -> u64 {
         self.initial

@@ -22,7 +22,7 @@ pub use clients::steady_client::{Gaps, SteadyClient};
 pub use clients::watchers::{WatchReport, WatcherConfig, Watchers};
 pub use clients::writer::{Acknowledged, Writer};
 pub use cluster::{Cluster, Setup, connect};
-pub use http::{get, put};
+pub use http::{get, put, send};
 pub use ld_preload::{Clock, DiskFaults, FatalSync, Fault, LdPreload};
 pub use member::{Member, Outcome, binary, etcd_binary, server_binary};
 pub use network::{Network, inside};

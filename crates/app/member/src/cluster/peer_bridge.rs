@@ -1,6 +1,5 @@
 //! Connects the node with the peer transport: outgoing requests to other members, and handlers for incoming ones.
 
-use crate::cluster::disclosure::Disclosure;
 use crate::cluster::replacement::JoinHandler;
 use config::command_line::{ETCD_VERSION, VERSION};
 use distributed_tracing::TracedRequest;
@@ -25,6 +24,8 @@ pub struct PeerClient {
     pub local_member: MemberId,
     /// Opens connections for single requests.
     pub connector: Arc<dyn peer::Connector>,
+    /// Knows the members that keep the peer port open.
+    pub authenticator: Arc<peer::Authenticator>,
     /// Runs the requests for which the applier of a replica waits. `None` for any other member.
     pub replica_runtime: Option<tokio::runtime::Handle>,
 }
@@ -163,6 +164,10 @@ impl node::Peers for PeerClient {
         self.peers.etcd_members() > 0
     }
 
+    fn members_without_proof(&self) -> Vec<MemberId> {
+        self.authenticator.members_without_key()
+    }
+
     fn members_changed(&self, members: &[pb::Member]) {
         for known in self.peers.members() {
             if !members.iter().any(|member| member.id == known.0) {
@@ -186,7 +191,6 @@ fn to_node_error(error: Error) -> node::Error {
 /// Passes the state of members between the consoles.
 pub struct StatusBridge {
     peers: Peers,
-    disclosure: Disclosure,
     /// State of this member. Set once it serves clients.
     source: OnceLock<StatusSource>,
     health: OnceLock<HealthSource>,
@@ -197,7 +201,6 @@ impl StatusBridge {
     /// Creates the bridge of a member.
     pub fn new(peers: Peers) -> Arc<StatusBridge> {
         Arc::new(StatusBridge {
-            disclosure: Disclosure::new(peers.clone()),
             peers,
             source: OnceLock::new(),
             health: OnceLock::new(),
@@ -328,9 +331,9 @@ impl peer::Requests for PeerRequestHandler {
         })
     }
 
-    async fn join(&self, request: JoinRequest) -> JoinResponse {
+    async fn join(&self, request: JoinRequest, needs_proof: bool) -> JoinResponse {
         match (self.get(), &self.joins) {
-            (Some(node), Some(joins)) => joins.handle(&node, request).await,
+            (Some(node), Some(joins)) => joins.handle(&node, request, needs_proof).await,
             (Some(node), None) if node.is_leader() => JoinResponse::Wait(
                 "the leader runs without --target-voters; set it on every member".to_owned(),
             ),
@@ -386,10 +389,6 @@ impl peer::Requests for PeerRequestHandler {
             .get()
             .and_then(|source| source())
             .ok_or(Rejection::Stopped)
-    }
-
-    async fn health_for(&self, member: MemberId) -> Result<MemberHealth, Rejection> {
-        Ok(self.status.disclosure.filter(self.health()?, member).await)
     }
 
     async fn observations(&self, request: ObservationsRequest) -> Result<Observations, Rejection> {

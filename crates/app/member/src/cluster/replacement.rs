@@ -2,64 +2,74 @@
 //! member with an empty data directory.
 
 use config::Config;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use model::MemberId;
 use node::{Handle, MemberReplacer, WeakHandle};
-use peer::{Connector, JoinRequest, JoinResponse, nonce_of, request_join};
+use peer::{Authenticator, Connector, JoinRequest, JoinResponse, Successors, nonce_of, request_join};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
 use tracing::info;
 
 /// Time for all peer URLs of a new member to respond. Below the timeout of its request.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Time for the other URLs to respond, after the leader has given a reason to wait.
+const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Handles the requests of members that want to join or to vote.
 pub struct JoinHandler {
     replacer: Arc<MemberReplacer>,
     token: String,
-    /// Last index of the log when this member started.
-    recovered_index: u64,
+    successors: Mutex<Successors>,
+    started: Instant,
     connector: Arc<dyn Connector>,
 }
 
 impl JoinHandler {
     /// Starts automatic replacement if it is configured. A learner also begins to ask for its promotion, unless it is
     /// a replica.
-    pub fn start(config: &Config, node: &Handle, connector: Arc<dyn Connector>) -> Option<JoinHandler> {
+    pub fn start(
+        config: &Config,
+        node: &Handle,
+        connector: Arc<dyn Connector>,
+        own: Arc<Authenticator>,
+    ) -> Option<JoinHandler> {
         let replacer = MemberReplacer::start(node, config.replacement?);
         if !config.replica {
-            tokio::spawn(request_promotion(node.weak(), connector.clone()));
+            tokio::spawn(request_promotion(node.weak(), connector.clone(), own));
         }
         Some(JoinHandler {
             replacer,
-            recovered_index: node.raft().status().last_index,
+            successors: Mutex::default(),
+            started: Instant::now(),
             token: config.initial_cluster_token.clone(),
             connector,
         })
     }
 
-    /// Handles a request to `node`.
-    pub async fn handle(&self, node: &Handle, request: JoinRequest) -> JoinResponse {
-        let wait = |reason: &str| JoinResponse::Wait(reason.to_owned());
+    /// Handles a request to `node`. With `needs_proof`, a new process must be the successor of a member.
+    pub async fn handle(&self, node: &Handle, request: JoinRequest, needs_proof: bool) -> JoinResponse {
         let result = match request {
-            JoinRequest::Bootstrap(id) if self.has_never_started(node, MemberId(id)) => {
-                return JoinResponse::Accepted(id);
-            }
-            JoinRequest::Bootstrap(_) => return wait("the member may have started before"),
-            _ if !node.is_leader() => return JoinResponse::NotLeader,
+            JoinRequest::Promote(_) if !node.is_leader() => return JoinResponse::NotLeader,
             JoinRequest::Promote(id) => self.replacer.promote(MemberId(id)).await,
-            JoinRequest::Admit { token, .. } if token != self.token => {
-                return wait(
-                    "the leader has another --initial-cluster-token; check that the addresses belong to the right cluster",
-                );
-            }
-            JoinRequest::Admit { peer_urls, nonce, .. } => {
-                if tokio::time::timeout(VERIFY_TIMEOUT, self.serves(&peer_urls, nonce)).await != Ok(true) {
-                    return wait(
-                        "the leader cannot reach this process at its --initial-advertise-peer-urls; check those URLs, \
-                         the firewall and the peer certificates",
-                    );
+            JoinRequest::Admit {
+                token,
+                peer_urls,
+                nonce,
+            } => {
+                // A follower checks too, so that it knows a successor if it becomes the leader.
+                let checked = match needs_proof || node.is_leader() {
+                    true => self.check(node, &token, (&peer_urls, nonce), needs_proof).await,
+                    false => return JoinResponse::NotLeader,
+                };
+                match checked {
+                    _ if !node.is_leader() => return JoinResponse::NotLeader,
+                    Err(reason) => return JoinResponse::Wait(reason),
+                    Ok(()) => self.replacer.admit(&peer_urls).await,
                 }
-                self.replacer.admit(&peer_urls).await
             }
         };
         match result {
@@ -69,13 +79,41 @@ impl JoinHandler {
         }
     }
 
-    /// Returns whether a member has never published its client URLs. That is unknown while the log is being replayed.
-    fn has_never_started(&self, node: &Handle, id: MemberId) -> bool {
-        node.applied().0 >= self.recovered_index
-            && node
-                .cluster()
-                .member(id)
-                .is_some_and(|member| member.client_urls.is_empty())
+    /// Checks a process that asks to join, by its peer URLs and its nonce. Returns the reason why it must wait.
+    async fn check(
+        &self,
+        node: &Handle,
+        token: &str,
+        process: (&[String], u64),
+        needs_proof: bool,
+    ) -> Result<(), String> {
+        let ((urls, nonce), now) = (process, self.started.elapsed());
+        if token != self.token {
+            let reason = "the leader has another --initial-cluster-token; check that the addresses belong to the right cluster";
+            return Err(reason.to_owned());
+        }
+        if needs_proof
+            && !self
+                .successors
+                .lock()
+                .await
+                .may_join(&node.cluster(), process, now)
+        {
+            return Err(format!(
+                "the cluster asks for credentials, so a new address needs a peer certificate or an administrator; run \
+                 `quoratectl member add NAME --learner --peer-urls {}`",
+                urls.join(",")
+            ));
+        }
+        if tokio::time::timeout(VERIFY_TIMEOUT, self.serves(urls, nonce)).await != Ok(true) {
+            let reason = "the leader cannot reach this process at its --initial-advertise-peer-urls; check those URLs, the \
+                          firewall and the peer certificates";
+            return Err(reason.to_owned());
+        }
+        if needs_proof {
+            self.successors.lock().await.on_verified(process, now);
+        }
+        Ok(())
     }
 
     /// Returns whether the sender of a request serves the URLs that it claims. Otherwise a process with a copied
@@ -91,7 +129,7 @@ impl JoinHandler {
 }
 
 /// Asks the leader for a promotion until this member votes or has stopped.
-async fn request_promotion(node: WeakHandle, connector: Arc<dyn Connector>) {
+async fn request_promotion(node: WeakHandle, connector: Arc<dyn Connector>, own: Arc<Authenticator>) {
     let mut retry = Retry::default();
     while let Some(handle) = node.upgrade() {
         let (id, leader, cluster) = (handle.member_id(), handle.leader(), handle.cluster());
@@ -102,28 +140,35 @@ async fn request_promotion(node: WeakHandle, connector: Arc<dyn Connector>) {
         }
         let leader = leader.and_then(|leader| cluster.member(leader));
         let urls = leader.map_or(&[][..], |leader| &leader.peer_urls);
-        match ask_leader(&*connector, urls, &JoinRequest::Promote(id.0)).await {
+        match ask_leader(&*connector, Some(&own), urls, &JoinRequest::Promote(id.0)).await {
             Ok(_) => return info!("member replacement: this member is a voter"),
             Err(reason) => retry.wait(reason).await,
         }
     }
 }
 
-/// Sends a request to one URL after the other, until the leader responds. Returns the ID of this member and the URL of
-/// the leader, or the reason to wait.
+/// Sends a request to all URLs, with a proof if the sender is a `member`. Returns the ID of this member and the URL of the
+/// leader, or the reason to wait.
 pub async fn ask_leader<'a>(
     connector: &dyn Connector,
+    member: Option<&Authenticator>,
     urls: &'a [String],
     request: &JoinRequest,
 ) -> Result<(MemberId, &'a str), String> {
-    for url in urls {
-        match request_join(connector, url, request).await {
+    let ask = async |url: &'a String| (url, request_join(connector, member, url, request).await);
+    let mut responses: FuturesUnordered<_> = urls.iter().map(ask).collect();
+    let mut reason = None;
+    // The leader may have several URLs, and turn one request down because it works on the other.
+    let patience = |reason: &Option<String>| reason.as_ref().map_or(Duration::MAX, |_| LAST_RESPONSE_TIMEOUT);
+    while let Ok(Some((url, response))) = tokio::time::timeout(patience(&reason), responses.next()).await {
+        match response {
             Ok(JoinResponse::Accepted(id)) => return Ok((MemberId(id), url)),
-            Ok(JoinResponse::Wait(reason)) => return Err(reason),
+            Ok(JoinResponse::Wait(given)) => reason = Some(given),
             Ok(JoinResponse::NotLeader) | Err(_) => {}
         }
     }
-    Err("no leader that runs Quorate is reachable; restore the quorum, or transfer leadership from etcd to a Quorate member".to_owned())
+    let no_leader = "no leader that runs Quorate is reachable; restore the quorum, or transfer leadership from etcd to a Quorate member";
+    Err(reason.unwrap_or_else(|| no_leader.to_owned()))
 }
 
 /// Pauses between attempts, and logs the reason whenever it changes.

@@ -4,7 +4,7 @@ use super::Handle;
 use model::pb::etcdserverpb::AlarmType;
 use model::pb::quorate::console::v1::Finding;
 use model::pb::quorate::console::v1::finding::Kind;
-use model::{Rejection, sentences};
+use model::{MemberId, Rejection, sentences};
 use startup::repair::Damage;
 
 impl Handle {
@@ -55,15 +55,29 @@ impl Handle {
         let failures = node.failing_work.messages(node.clock.now());
         found.extend(failures.into_iter().map(|detail| Kind::FailingWork.found(detail)));
         found.extend(self.damage().as_ref().map(corrupt_files));
+        found.extend(self.open_peer_port());
         found
     }
 
-    /// Returns the errors of the status. Installers replace a member that has one, so a mere delay is left out.
+    fn open_peer_port(&self) -> Option<Finding> {
+        let (cluster, members) = (self.cluster(), self.node.options.peers.members_without_proof());
+        let name = |id: &MemberId| match cluster.member(*id).filter(|member| !member.name.is_empty()) {
+            Some(member) => member.name.clone(),
+            None => id.to_string(),
+        };
+        let names = Vec::from_iter(members.iter().map(name)).join(", ");
+        let detail = format!("its peer port is open to anyone, because etcd or Quorate 0.6 runs on {names}");
+        (!members.is_empty()).then(|| Kind::OpenPeerPort.found(detail))
+    }
+
+    /// Returns the errors of the status. Installers replace a member that has one, so whatever a replacement would not cure is left out.
     pub(super) fn status_errors(&self) -> Vec<String> {
-        let lasting = self
-            .findings()
-            .into_iter()
-            .filter(|finding| !matches!(finding.kind(), Kind::Lagging | Kind::StalledLog));
+        let lasting = self.findings().into_iter().filter(|finding| {
+            !matches!(
+                finding.kind(),
+                Kind::Lagging | Kind::StalledLog | Kind::OpenPeerPort
+            )
+        });
         lasting.map(|finding| finding.detail).collect()
     }
 }

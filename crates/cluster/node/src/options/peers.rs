@@ -144,6 +144,11 @@ pub trait Peers: Send + Sync + 'static {
         false
     }
 
+    /// Returns the members that cannot prove who they are, if that keeps the peer port open although clients need credentials.
+    fn members_without_proof(&self) -> Vec<MemberId> {
+        Vec::new()
+    }
+
     /// Reports the current members, including this one: connect to new ones and disconnect from removed ones. Called
     /// from the apply thread, and once at start: must not block.
     fn members_changed(&self, members: &[pb::etcdserverpb::Member]);

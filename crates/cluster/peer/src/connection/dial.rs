@@ -6,6 +6,7 @@ use super::{BATCH_TIMEOUT, batch, connect, direct};
 use crate::BoxIo;
 use crate::identity::{CLUSTER_MISMATCH, REMOVED};
 use crate::metrics::ReceiveMetrics;
+use crate::proof::Callee;
 use crate::release::Release;
 use crate::shared::Shared;
 use api::quorate::peer::peer_client::PeerClient;
@@ -150,7 +151,21 @@ async fn run_stream(
     version: u64,
     started_by: Instant,
 ) -> StreamEnd {
-    let opened = tokio::time::timeout(shared.connect_timeout, open(peer, shared, url)).await;
+    let introduce = || tokio::time::timeout(shared.connect_timeout, introduce(peer, shared, url));
+    let introduced = introduce().await;
+    let was_refused = matches!(introduced, Ok(Err(crate::Error::Unexpected { .. })));
+    let opened = match introduced {
+        // A process without data refuses the introduction, but must hear from this member.
+        Ok(Ok(()) | Err(crate::Error::Unexpected { .. })) => {
+            tokio::time::timeout(shared.connect_timeout, open(peer, shared, url)).await
+        }
+        Ok(Err(error)) => Ok(Err(OpenError::Unreachable(error.to_string()))),
+        Err(elapsed) => Err(elapsed),
+    };
+    // The peer has finished its start in between. A connection without a proof would end when its port closes.
+    if was_refused && matches!(opened, Ok(Ok(_))) && matches!(introduce().await, Ok(Ok(()))) {
+        return StreamEnd::Unreachable;
+    }
     let (channel, mut response, direct) = match opened {
         Ok(Ok(opened)) => opened,
         Ok(Err(OpenError::Rejected(status))) => return on_rejection(peer, shared, url, &status),
@@ -172,7 +187,7 @@ async fn run_stream(
     peer.urgent.outbox.clear();
     peer.connected(channel.clone(), since);
     shared.connections.send_replace(());
-    let mut probing = pin!(probe(peer, shared, channel));
+    let mut probing = pin!(probe(peer, shared, url, channel));
     let mut bulk = pin!(async {
         let socket = upgrade::retry(direct.bulk, shared, peer.id, url).await;
         drop(direct.fallback);
@@ -245,7 +260,7 @@ fn receive_reverse(
 }
 
 /// Measures the round-trip time to the member periodically.
-async fn probe(peer: &PeerConnection, shared: &Shared, channel: Channel) -> Infallible {
+async fn probe(peer: &PeerConnection, shared: &Shared, url: &str, channel: Channel) -> Infallible {
     let mut client = PeerClient::new(channel);
     loop {
         tokio::time::sleep(ROUND_TRIP_INTERVAL).await;
@@ -256,7 +271,27 @@ async fn probe(peer: &PeerConnection, shared: &Shared, channel: Channel) -> Infa
             peer.metrics.round_trip.observe(sent.elapsed().as_secs_f64());
             crate::connection::clock_drift::check(peer.id, response.metadata(), sent.elapsed());
         }
+        if shared
+            .authenticator
+            .as_ref()
+            .is_some_and(|it| it.awaits_endorsement(peer.id))
+        {
+            // The stream reports every error that matters.
+            let _ = introduce(peer, shared, url).await;
+        }
     }
+}
+
+/// Exchanges keys with a member, so that the following requests have a proof.
+async fn introduce(peer: &PeerConnection, shared: &Shared, url: &str) -> Result<(), crate::Error> {
+    let Some(authenticator) = &shared.authenticator else {
+        return Ok(());
+    };
+    let callee = match peer.is_self_announced() {
+        true => Callee::Announced(peer.id),
+        false => Callee::Listed(peer.id),
+    };
+    authenticator.introduce(url, callee).await.map(drop)
 }
 
 /// The direct streams that could be opened.

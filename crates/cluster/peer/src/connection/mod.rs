@@ -45,7 +45,7 @@ fn last_beat() -> Instant {
 }
 
 /// Returns a timer that ticks at once, and then at the times for signs of life.
-fn beats() -> Interval {
+pub(crate) fn beats() -> Interval {
     let mut beats = tokio::time::interval_at(last_beat(), BATCH_INTERVAL);
     beats.set_missed_tick_behavior(MissedTickBehavior::Skip);
     beats

@@ -41,8 +41,9 @@ pub trait Requests: Send + Sync + 'static {
         request: pb::MemberPromoteRequest,
     ) -> Result<pb::MemberPromoteResponse, Rejection>;
 
-    /// Handles a request of automatic member replacement.
-    async fn join(&self, _request: JoinRequest) -> JoinResponse {
+    /// Handles a request of automatic member replacement. With `needs_proof`, only the successor of a member at that
+    /// member's listed URLs may be admitted.
+    async fn join(&self, _request: JoinRequest, _needs_proof: bool) -> JoinResponse {
         JoinResponse::NotLeader
     }
 
@@ -83,12 +84,6 @@ pub trait Requests: Send + Sync + 'static {
         Err(Rejection::Stopped)
     }
 
-    /// Like [`health`](Self::health), with only what the member that asks may learn.
-    #[doc(hidden)]
-    async fn health_for(&self, _member: MemberId) -> Result<MemberHealth, Rejection> {
-        self.health()
-    }
-
     /// Returns what this member has seen of its clients.
     #[doc(hidden)]
     async fn observations(&self, _request: ObservationsRequest) -> Result<Observations, Rejection> {
@@ -100,6 +95,9 @@ pub trait Requests: Send + Sync + 'static {
     async fn tokens(&self, _request: TokensRequest) -> Result<TokensResponse, Rejection> {
         Ok(TokensResponse::default())
     }
+
+    /// Records that a request from this address was rejected, because its sender is not a member.
+    fn on_rejected(&self, _address: &str, _reason: &str) {}
 
     /// Receives traced requests that another member has proposed.
     fn add_announced_traces(&self, _requests: Vec<TracedRequest>) {}
@@ -172,8 +170,6 @@ pub enum JoinRequest {
     },
     /// The learner with this ID asks to become a voter.
     Promote(u64),
-    /// The initial member with this ID asks whether it may start with an empty log. Every member responds to this.
-    Bootstrap(u64),
 }
 
 /// Response to a [`JoinRequest`].

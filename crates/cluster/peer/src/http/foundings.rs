@@ -10,9 +10,12 @@
 
 use super::{call, raw_json, read_body, text};
 use crate::identity::{CLUSTER, MEMBER};
+use crate::proof::wire::PROOF;
+use crate::server::access::Standing;
 use crate::shared::Shared;
 use crate::{Connector, Error};
 use bytes::Bytes;
+use futures::FutureExt;
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -110,6 +113,10 @@ impl Shared {
         if let Some(supervisor) = self.supervisor() {
             metadata.insert(PROCESS, supervisor.process().into());
         }
+        let proof = self.authenticator.as_ref().and_then(|it| it.proof_for(to));
+        if let Some(Ok(proof)) = proof.map(|proof| MetadataValue::try_from(proof.0)) {
+            metadata.insert(PROOF, proof);
+        }
     }
 
     /// Waits until this member may take part in raft.
@@ -169,12 +176,23 @@ pub(crate) fn caller_of(headers: &HeaderMap) -> Option<(ClusterId, MemberId)> {
 }
 
 /// Handles a request for [`PATH`].
-pub(crate) async fn respond(request: Request<Incoming>, shared: &Shared) -> Response<Full<Bytes>> {
+pub(crate) async fn respond(
+    request: Request<Incoming>,
+    shared: &Shared,
+    standing: Standing,
+) -> Response<Full<Bytes>> {
     let Some(founding) = shared.founding.get() else {
         return text(StatusCode::NOT_FOUND, "404 page not found\n");
     };
+    // A profile can stop a member. One that has not served yet must hear from the cluster whose address it has taken.
+    let has_served = || {
+        shared
+            .supervisor()
+            .is_none_or(|it| it.cleared().now_or_never().is_some())
+    };
+    let is_heard = standing == Standing::Member || !shared.is_strict() || !has_served();
     let mut theirs = None;
-    if request.method() == Method::POST {
+    if request.method() == Method::POST && is_heard {
         let body = read_body(request, STATUS_BYTES_MAX).await;
         theirs = body.and_then(|body| Profile::from_json(&body));
         if theirs.is_none() {

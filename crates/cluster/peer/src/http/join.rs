@@ -7,13 +7,15 @@
 //! ```
 
 use super::foundings::caller_of;
-use super::{TIMEOUT, call, json, read_body, text};
+use super::{TIMEOUT, call, call_with, json, read_body, text};
 use crate::identity::{URLS, URLS_MAX};
-use crate::{Connector, Error, IncomingConnection, JoinRequest, JoinResponse, Requests};
+use crate::server::access::{Standing, UNPROVEN};
+use crate::server::service::Service;
+use crate::{Authenticator, Connector, Error, IncomingConnection, JoinRequest, JoinResponse};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use http::{HeaderMap, Request, Response, StatusCode};
+use http::{Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -37,15 +39,24 @@ const REQUEST_BYTES_MAX: usize = 4 << 10;
 /// Connections that a process without a member serves at the same time.
 const CONNECTIONS_MAX: usize = 64;
 
-/// Sends a request to the member at a peer URL.
+/// Sends a request to the member at a peer URL, with a proof if the sender is a `member`.
 pub async fn request_join(
     connector: &dyn Connector,
+    member: Option<&Authenticator>,
     url: &str,
     request: &JoinRequest,
 ) -> Result<JoinResponse, Error> {
+    let headers = match member {
+        Some(member) => member.headers_for(url).await?,
+        None => Vec::new(),
+    };
     // Fails only for maps whose keys are not strings.
     let body = serde_json::to_vec(request).unwrap_or_default();
-    Ok(call(connector, url, JOIN_PATH, Some(body.into())).await?.1)
+    Ok(
+        call_with(connector, url, (JOIN_PATH, &headers), Some(body.into()))
+            .await?
+            .1,
+    )
 }
 
 /// Fetches the nonce of the process at a peer URL. Fails unless that process has an empty data directory.
@@ -79,20 +90,12 @@ pub async fn clusters_heard_by(connector: &dyn Connector, url: &str) -> Result<H
 
 /// Serves the peer URLs of a process with an empty data directory, until `incoming` ends or the future is dropped.
 pub async fn serve_nonce(incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>, nonce: u64) {
-    serve_empty(incoming, nonce, &HeardClusters::default()).await;
-}
-
-/// Like [`serve_nonce`], and adds the clusters of all members that call to `heard`.
-pub async fn serve_empty(
-    incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>,
-    nonce: u64,
-    heard: &HeardClusters,
-) {
-    let respond = |headers: &HeaderMap| {
-        if let Some((cluster, _)) = caller_of(headers) {
+    let heard = HeardClusters::default();
+    let respond = |request: &Request<Incoming>| {
+        if let Some((cluster, _)) = caller_of(request.headers()) {
             heard.add(cluster);
         }
-        (Some(nonce), heard.0.lock().clone())
+        respond_as_empty(request, Some(nonce), &heard.0.lock())
     };
     serve_without_member(incoming, || true, respond).await;
 }
@@ -102,7 +105,8 @@ pub async fn serve_during_startup(
     incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>,
     startup_state: &StartupState,
 ) {
-    let respond = |headers: &HeaderMap| {
+    let respond = |request: &Request<Incoming>| {
+        let headers = request.headers();
         if let Some((cluster, member)) = caller_of(headers) {
             let urls = headers.get(URLS).or_else(|| headers.get("x-peerurls"));
             let urls = urls
@@ -119,17 +123,29 @@ pub async fn serve_during_startup(
                     .collect(),
             });
         }
-        (startup_state.nonce(), startup_state.heard())
+        respond_as_empty(request, startup_state.nonce(), &startup_state.heard())
     };
     serve_without_member(incoming, || startup_state.is_empty(), respond).await;
 }
 
-/// `respond` gets the headers of each request, and returns the nonce and the clusters that have called. Unless `is_open`,
-/// connections are closed at once: members that start together ask each other, and would wait for their timeouts.
-async fn serve_without_member(
+fn respond_as_empty(
+    request: &Request<Incoming>,
+    nonce: Option<u64>,
+    heard: &BTreeSet<u64>,
+) -> Option<Response<Full<Bytes>>> {
+    match request.uri().path() {
+        EMPTY_PATH => nonce.map(|nonce| json(&nonce)),
+        HEARD_PATH => Some(json(heard)),
+        _ => None,
+    }
+}
+
+/// Refuses the requests for which `respond` has no response. Unless `is_open`, connections are closed at once: members that
+/// start together ask each other, and would wait for their timeouts.
+pub(crate) async fn serve_without_member(
     incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>,
     is_open: impl Fn() -> bool + Sync,
-    respond: impl Fn(&HeaderMap) -> (Option<u64>, BTreeSet<u64>) + Sync,
+    respond: impl Fn(&Request<Incoming>) -> Option<Response<Full<Bytes>>> + Sync,
 ) {
     let (is_open, respond) = (&is_open, &respond);
     let serve = |accepted: io::Result<IncomingConnection>| async move {
@@ -139,17 +155,14 @@ async fn serve_without_member(
             Err(error) => return net::recover("peer", &error).await,
         };
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-            std::future::ready(Ok::<_, Infallible>(
-                match (request.uri().path(), respond(request.headers())) {
-                    (EMPTY_PATH, (Some(nonce), _)) => json(&nonce),
-                    (HEARD_PATH, (_, heard)) => json(&heard),
-                    // A client of gRPC would take the text for a message.
-                    _ if request.version() == http::Version::HTTP_2 => {
-                        text(StatusCode::SERVICE_UNAVAILABLE, "")
-                    }
-                    _ => text(StatusCode::SERVICE_UNAVAILABLE, "waiting to join a cluster\n"),
-                },
-            ))
+            std::future::ready(Ok::<_, Infallible>(match respond(&request) {
+                Some(response) => response,
+                // A client of gRPC would take the text for a message.
+                None if request.version() == http::Version::HTTP_2 => {
+                    text(StatusCode::SERVICE_UNAVAILABLE, "")
+                }
+                None => text(StatusCode::SERVICE_UNAVAILABLE, "waiting to join a cluster\n"),
+            }))
         });
         let exchange = async {
             let io = TokioIo::new(connection.handshake.await.ok()?);
@@ -165,10 +178,18 @@ async fn serve_without_member(
 }
 
 /// Handles `POST /members/join`.
-pub(crate) async fn respond(request: Request<Incoming>, requests: &dyn Requests) -> Response<Full<Bytes>> {
+pub(crate) async fn respond(
+    request: Request<Incoming>,
+    service: &Service,
+    standing: Standing,
+) -> Response<Full<Bytes>> {
     let body = read_body(request, REQUEST_BYTES_MAX).await;
     match body.and_then(|body| serde_json::from_slice(&body).ok()) {
-        Some(request) => json(&requests.join(request).await),
+        Some(request @ JoinRequest::Admit { .. }) => {
+            json(&service.requests.join(request, service.shared.is_strict()).await)
+        }
+        Some(request) if standing == Standing::Member => json(&service.requests.join(request, false).await),
+        Some(_) => json(&JoinResponse::Wait(UNPROVEN.to_owned())),
         None => text(StatusCode::BAD_REQUEST, "invalid join request\n"),
     }
 }

@@ -22,9 +22,9 @@ use url::Url;
 
 const CLUSTER_ID: &str = "x-etcd-cluster-id";
 
-const CAPABILITIES_PATH: &str = "/quorate/capabilities";
-const STORE_ENGINE_PATH: &str = "/quorate/store-engine";
-const STORE_FORMAT_PATH: &str = "/quorate/store-format";
+pub(crate) const CAPABILITIES_PATH: &str = "/quorate/capabilities";
+pub(crate) const STORE_ENGINE_PATH: &str = "/quorate/store-engine";
+pub(crate) const STORE_FORMAT_PATH: &str = "/quorate/store-format";
 
 /// Largest accepted response body: far above that of any member.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -207,7 +207,17 @@ pub(crate) async fn call<T: DeserializeOwned>(
     path: &str,
     body: Option<Bytes>,
 ) -> Result<(Option<ClusterId>, T), Error> {
-    let response = tokio::time::timeout(TIMEOUT, exchange(connector, url, (path, &[]), body)).await;
+    call_with(connector, url, (path, &[]), body).await
+}
+
+/// Like [`call`], with further headers.
+pub(crate) async fn call_with<T: DeserializeOwned>(
+    connector: &dyn Connector,
+    url: &str,
+    path_and_headers: (&str, &[(&str, String)]),
+    body: Option<Bytes>,
+) -> Result<(Option<ClusterId>, T), Error> {
+    let response = tokio::time::timeout(TIMEOUT, exchange(connector, url, path_and_headers, body)).await;
     let (cluster, body) = response.map_err(|_| Error::TimedOut { peer: url.to_owned() })??;
     let value = serde_json::from_slice(&body).map_err(|error| unexpected(url, error.to_string()))?;
     Ok((cluster, value))

@@ -4,19 +4,20 @@ use super::foundings::PATH;
 use super::join::HEARD_PATH;
 use super::{exchange, is_not_found};
 use crate::identity::{CLUSTER, MEMBER, URLS};
-use crate::{Connector, Error, nonce_of};
+use crate::proof::wire::PROOF;
+use crate::{Authenticator, Connector, Error, nonce_of};
 use bytes::Bytes;
 use membership::Member;
 use startup::{Answer, Caller, Network, Profile};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// Sends the requests of a member's start and of its supervisor.
-pub struct Prober(Arc<dyn Connector>);
+pub struct Prober(Arc<dyn Connector>, Arc<OnceLock<Arc<Authenticator>>>);
 
 impl Prober {
-    /// Creates a prober that opens a connection for each request.
-    pub fn new(connector: Arc<dyn Connector>) -> Prober {
-        Prober(connector)
+    /// Creates a prober that opens a connection for each request. `member` is set once the start knows who it is.
+    pub fn new(connector: Arc<dyn Connector>, member: Arc<OnceLock<Arc<Authenticator>>>) -> Prober {
+        Prober(connector, member)
     }
 
     async fn profile(
@@ -26,13 +27,22 @@ impl Prober {
         body: Option<Bytes>,
     ) -> Result<Profile, Error> {
         let headers = caller.map(|caller| {
-            [
+            vec![
                 (CLUSTER, format!("{:x}", caller.cluster)),
                 (MEMBER, format!("{:x}", caller.member)),
                 (URLS, caller.peer_urls.join(",")),
             ]
         });
-        match exchange(&*self.0, url, (PATH, headers.as_ref().map_or(&[], |it| it)), body).await {
+        let mut headers = headers.unwrap_or_default();
+        if let Some(member) = self.1.get().filter(|_| body.is_some()) {
+            // Without a proof, the response still tells what runs there, and a process without data hears the call.
+            match member.headers_for(url).await {
+                Ok(proved) => headers.extend(proved.into_iter().filter(|(name, _)| *name == PROOF)),
+                Err(Error::Unexpected { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        match exchange(&*self.0, url, (PATH, &headers), body).await {
             Ok((_, json)) => Profile::from_json(&json).ok_or_else(|| invalid(url)),
             Err(error) if is_not_found(&error) => {
                 let (cluster, members) = self.members(url).await?;

@@ -2,8 +2,8 @@
 
 use super::router::Router;
 use super::service::Service;
-use crate::connection::{CONNECTION_WINDOW_BYTES, PROBE_INTERVAL, PROBE_TIMEOUT, STREAM_WINDOW_BYTES};
-use crate::{BoxIo, ConnectionHandle, IncomingConnection};
+use crate::connection::{CONNECTION_WINDOW_BYTES, PROBE_INTERVAL, PROBE_TIMEOUT, STREAM_WINDOW_BYTES, beats};
+use crate::{Authenticator, BoxIo, ConnectionHandle, IncomingConnection};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use http::Request;
@@ -13,11 +13,15 @@ use hyper_util::server::conn::auto::Builder;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 
 /// Timeout for a TLS handshake, as in etcd, and for the head of an HTTP/1 request.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Time between the loss of a proof and the end of its connection.
+const CLOSE_DELAY: Duration = Duration::from_millis(200);
 
 /// Concurrent requests per connection.
 const STREAMS_MAX: u32 = 256;
@@ -39,7 +43,7 @@ pub(crate) async fn run(mut incoming: BoxStream<'static, io::Result<IncomingConn
                     tracing::warn!(limit, "peer connection limit reached; rejecting connection");
                     continue;
                 }
-                let handle = ConnectionHandle::default();
+                let handle = ConnectionHandle::new(connection.remote_addr.clone());
                 let task = connections.spawn(serve(connection, router.clone(), handle.clone()));
                 unauthenticated.add(task, handle);
             }
@@ -99,7 +103,7 @@ async fn serve(connection: IncomingConnection, router: Router, handle: Connectio
             );
         }
     };
-    let extension = handle.clone();
+    let (extension, authenticator) = (handle.clone(), router.authenticator());
     let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(extension.clone());
         let router = router.clone();
@@ -132,5 +136,19 @@ async fn serve(connection: IncomingConnection, router: Router, handle: Connectio
     tokio::select! {
         () = serving => {}
         () = handle.closed() => {}
+        () = loses_proof(&handle, authenticator) => tracing::info!("remote-addr" = from, "closing a peer connection without a valid proof"),
     }
+}
+
+/// Completes when the port has closed for a sender on this connection, as after `auth enable` or its removal.
+async fn loses_proof(connection: &ConnectionHandle, authenticator: Option<Arc<Authenticator>>) {
+    let Some(authenticator) = authenticator else {
+        return std::future::pending().await;
+    };
+    let mut beats = beats();
+    while connection.is_proved(&authenticator) {
+        beats.tick().await;
+    }
+    // A removed member is told so in the response to its next message.
+    tokio::time::sleep(CLOSE_DELAY).await;
 }

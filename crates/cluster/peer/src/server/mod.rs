@@ -1,5 +1,6 @@
 //! The listener on the peer URLs, and the gRPC service on it.
 
+pub(crate) mod access;
 pub(crate) mod connection_handle;
 pub(crate) mod listener;
 mod removed;

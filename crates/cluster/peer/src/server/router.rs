@@ -1,11 +1,13 @@
 //! Passes each request on a peer URL to its handler.
 
+use super::access::{Access, Standing};
 use super::removed;
 use super::service::Service;
 use crate::connection::direct;
 use crate::handlers::etcd::is_etcd_path;
 use crate::http::{self, foundings, join};
 use crate::identity::REMOVED;
+use crate::proof::{Authenticator, wire};
 use crate::snapshot::fetch;
 use ::http::header::{CONTENT_TYPE, ORIGIN};
 use ::http::{Method, Request, Response, StatusCode, Version};
@@ -15,6 +17,7 @@ use api::quorate::peer::logins_server::LoginsServer;
 use api::quorate::peer::observer_server::ObserverServer;
 use api::quorate::peer::peer_server::PeerServer;
 use hyper::body::Incoming;
+use std::sync::Arc;
 use tonic::body::Body;
 use tower::Service as _;
 
@@ -42,51 +45,80 @@ impl Router {
         removed::is_sender(request.headers(), &shared.identity, &**requests)
     }
 
-    pub async fn route(mut self, request: Request<Incoming>) -> Response<Body> {
+    pub fn authenticator(&self) -> Option<Arc<Authenticator>> {
+        self.service.shared.authenticator.clone()
+    }
+
+    pub async fn route(self, request: Request<Incoming>) -> Response<Body> {
         let kind = request.headers().get(CONTENT_TYPE).map(|kind| kind.as_bytes());
         // Members use HTTP/2. A web page that rebinds its name to this member could send gRPC over HTTP/1.
-        if request.version() == Version::HTTP_2
-            && kind.is_some_and(|kind| kind.starts_with(b"application/grpc"))
-        {
-            // Not a rejection for good: the caller retries soon, and members that wait must hear from it.
-            if let Err(reason) = self.service.shared.check_founding(request.headers()) {
-                return match self.is_from_removed(&request) {
-                    true => tonic::Status::failed_precondition(REMOVED).into_http(),
-                    false => tonic::Status::unavailable(reason).into_http(),
-                };
-            }
-            let Ok(response) = match request.uri().path() {
-                path if path.starts_with(DIAGNOSIS_PATH) => {
-                    DiagnosisServer::new(self.service).call(request).await
-                }
-                path if path.starts_with(LEASE_HANDOVER_PATH) => {
-                    LeaseHandoverServer::new(self.service).call(request).await
-                }
-                path if path.starts_with(OBSERVER_PATH) => {
-                    ObserverServer::new(self.service).call(request).await
-                }
-                path if path.starts_with(LOGINS_PATH) => LoginsServer::new(self.service).call(request).await,
-                _ => self.grpc.call(request).await,
-            };
-            return response;
-        }
+        let is_grpc = request.version() == Version::HTTP_2
+            && kind.is_some_and(|kind| kind.starts_with(b"application/grpc"));
         let cluster = self.service.shared.identity.cluster;
         // Browsers add this header to every POST, and members never do.
-        if request.headers().contains_key(ORIGIN) {
+        if !is_grpc && request.headers().contains_key(ORIGIN) {
             let response = http::text(StatusCode::FORBIDDEN, "web pages cannot use peer URLs\n");
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
+        let path = request.uri().path();
+        if !is_grpc && is_etcd_path(path) && path != join::JOIN_PATH && self.is_from_removed(&request) {
+            let response = removed::tell_etcd(path, &self.service.shared.identity);
+            return http::with_cluster_id(response, cluster).map(Body::new);
+        }
+        let access = Access::of(path, is_grpc);
+        let standing = match access {
+            Access::ByHandler if request.method() != Method::POST => Standing::Stranger,
+            Access::Anyone => Standing::Stranger,
+            Access::Members | Access::ByHandler => {
+                self.service
+                    .standing(request.headers(), request.extensions())
+                    .await
+            }
+        };
+        if (access, standing) == (Access::Members, Standing::Stranger) {
+            return http::with_cluster_id(self.service.refuse(&request, is_grpc), cluster);
+        }
+        match is_grpc {
+            true => self.route_grpc(request).await,
+            false => self.route_http(request, standing).await,
+        }
+    }
+
+    async fn route_grpc(mut self, request: Request<Incoming>) -> Response<Body> {
+        // Not a rejection for good: the caller retries soon, and members that wait must hear from it.
+        if let Err(reason) = self.service.shared.check_founding(request.headers()) {
+            return match self.is_from_removed(&request) {
+                true => tonic::Status::failed_precondition(REMOVED).into_http(),
+                false => tonic::Status::unavailable(reason).into_http(),
+            };
+        }
+        let Ok(response) = match request.uri().path() {
+            path if path.starts_with(DIAGNOSIS_PATH) => {
+                DiagnosisServer::new(self.service).call(request).await
+            }
+            path if path.starts_with(LEASE_HANDOVER_PATH) => {
+                LeaseHandoverServer::new(self.service).call(request).await
+            }
+            path if path.starts_with(OBSERVER_PATH) => ObserverServer::new(self.service).call(request).await,
+            path if path.starts_with(LOGINS_PATH) => LoginsServer::new(self.service).call(request).await,
+            _ => self.grpc.call(request).await,
+        };
+        response
+    }
+
+    async fn route_http(self, request: Request<Incoming>, standing: Standing) -> Response<Body> {
+        let cluster = self.service.shared.identity.cluster;
         if request.method() == Method::POST && request.uri().path() == join::JOIN_PATH {
-            let response = join::respond(request, &*self.service.requests).await;
+            let response = join::respond(request, &self.service, standing).await;
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
         let path = request.uri().path();
         if path == foundings::PATH {
-            let response = foundings::respond(request, &self.service.shared).await;
+            let response = foundings::respond(request, &self.service.shared, standing).await;
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
-        if is_etcd_path(path) && self.is_from_removed(&request) {
-            let response = removed::tell_etcd(path, &self.service.shared.identity);
+        if let Some(authenticator) = self.authenticator().filter(|_| path == wire::PATH) {
+            let response = wire::respond(request, &authenticator).await;
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
         if (path == direct::PATH || path == fetch::PATH || is_etcd_path(path))

@@ -76,8 +76,8 @@ impl Service {
 #[tonic::async_trait]
 impl Diagnosis for Service {
     async fn health(&self, request: Request<MemberStatusRequest>) -> Result<Response<MemberHealth>, Status> {
-        let sender = self.authenticate(&request)?;
-        into_response(self.requests.health_for(sender.member).await)
+        self.authenticate(&request)?;
+        into_response(self.requests.health())
     }
 }
 

@@ -13,9 +13,11 @@ use super::{CHUNK_BYTES_MAX, check_files};
 use crate::http::foundings::{STAGE, caller_of};
 use crate::http::text;
 use crate::identity::{CLUSTER, CLUSTER_MISMATCH, MEMBER, REMOVED};
+use crate::proof::Callee;
+use crate::proof::wire::PROOF;
 use crate::server::connection_handle::ConnectionHandle;
 use crate::shared::Shared;
-use crate::{Connector, Requests, StoreRequest, checksum};
+use crate::{Authenticator, Connector, Requests, StoreRequest, checksum};
 use api::quorate::peer::snapshot_chunk::Part;
 use api::quorate::peer::{SnapshotBegin, SnapshotChunk};
 use bytes::{Buf, Bytes, BytesMut};
@@ -55,6 +57,9 @@ pub enum FetchError {
     /// The requesting member is no longer a part of the cluster.
     #[error("{REMOVED}")]
     Removed,
+    /// The source doesn't know the requesting member's key.
+    #[error("{}", crate::server::access::UNPROVEN)]
+    Unproven,
     /// Any other reason. A later attempt may succeed.
     #[error("{0}")]
     Failed(String),
@@ -65,21 +70,10 @@ fn failed(reason: impl ToString) -> FetchError {
 }
 
 /// Fetches the store of the member at a peer URL into `dir`, durably. `dir` must not exist, and does not after an error.
-/// `founding` is that of the requesting member, if it has a record. Returns the size of the files.
+/// `founding` is that of the requesting member, if it has a record. A source with another storage engine than `engine` sends
+/// rows, which need [`startup::engines::import`]. Returns the size of the files.
 pub async fn fetch_store(
-    connector: &dyn Connector,
-    url: &str,
-    caller: (ClusterId, Option<Stage>),
-    request: StoreRequest,
-    dir: &Path,
-) -> Result<u64, FetchError> {
-    fetch_store_on(None, connector, url, caller, request, dir).await
-}
-
-/// Like [`fetch_store`], and reports the name of the requesting member's storage engine. A source with another engine then
-/// sends rows, which need [`startup::engines::import`].
-pub async fn fetch_store_on(
-    engine: Option<&str>,
+    (engine, own): (Option<&str>, Option<&Authenticator>),
     connector: &dyn Connector,
     url: &str,
     (cluster, founding): (ClusterId, Option<Stage>),
@@ -99,6 +93,11 @@ pub async fn fetch_store_on(
     if let Some(engine) = engine {
         head = head.header(ENGINE, engine);
     }
+    if let Some(own) = own
+        && let Some(proof) = own.introduce(url, Callee::Any).await.map_err(failed)?
+    {
+        head = head.header(PROOF, proof.0);
+    }
     let head = head.body(Empty::<Bytes>::new()).map_err(failed)?;
     let exchange = async {
         let socket = connector.connect(target).await.map_err(failed)?;
@@ -107,6 +106,7 @@ pub async fn fetch_store_on(
         match response.status() {
             StatusCode::OK => Ok((connection, response.into_body())),
             StatusCode::GONE => Err(FetchError::Removed),
+            StatusCode::UNAUTHORIZED => Err(FetchError::Unproven),
             StatusCode::NOT_FOUND => Err(failed("it runs etcd, or a version that cannot supply a store")),
             status => {
                 let reason = http1::read(response, 4096).await.map_err(failed)?.into_body();

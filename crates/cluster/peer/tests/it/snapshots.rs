@@ -428,7 +428,15 @@ async fn a_store_for_a_repair_is_fetched_or_refused_with_a_reason() {
             index_min: 77,
             needs_new_entry: true,
         };
-        peer::fetch_store(&peer::Plain, &source.url, (cluster, None), request, &dir).await
+        peer::fetch_store(
+            (None, None),
+            &peer::Plain,
+            &source.url,
+            (cluster, None),
+            request,
+            &dir,
+        )
+        .await
     };
     let refusal = fetch(CLUSTER, 2).await.expect_err("no store").to_string();
     assert!(

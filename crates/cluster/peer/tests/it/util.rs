@@ -393,6 +393,7 @@ impl Node {
         let id = MemberId(id);
         let dir = tempfile::tempdir().expect("tempdir");
         let peers = Peers::new(Options {
+            authenticator: None,
             identity: Identity {
                 cluster,
                 member: id,

@@ -305,6 +305,7 @@ impl Node {
         let url = format!("http://{}", listener.local_addr().expect("address"));
         let dir = tempfile::tempdir().expect("tempdir");
         let options = Options {
+            authenticator: None,
             identity: Identity {
                 cluster: CLUSTER,
                 member: id,

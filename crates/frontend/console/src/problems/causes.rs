@@ -28,6 +28,7 @@ impl Cause {
             | Kind::FailedRequests
             | Kind::ClientsLimited
             | Kind::QuotaNearLimit
+            | Kind::OpenPeerPort
             | Kind::CertificateExpires => Cause::Cluster(kind),
             Kind::StalledLog | Kind::SlowLog | Kind::SlowStore | Kind::Lagging => {
                 Cause::Member(member, Kind::Lagging)

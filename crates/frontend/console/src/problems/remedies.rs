@@ -38,6 +38,7 @@ fn alert(kind: Kind) -> Option<&'static str> {
         Kind::FailedRequests => "etcdHighNumberOfFailedGRPCRequests",
         Kind::ClientsLimited => "ClientsLimited",
         Kind::AuthFailures => "AuthFailures",
+        Kind::OpenPeerPort => "OpenPeerPort",
         Kind::QuotaNearLimit => "QuotaNearLimit",
         Kind::StoreFillsUp => "StoreFillsUp",
         Kind::StoreFull => "StoreFull",

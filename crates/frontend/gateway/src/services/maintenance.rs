@@ -4,6 +4,7 @@ use super::snapshot;
 use crate::messages::responses::Responses;
 use crate::shared::Shared;
 use crate::status::{rejected, status};
+use admission::client_identity::CertificateName;
 use api::etcdserverpb::maintenance_server;
 use api::methods::Rpc;
 use model::pb::etcdserverpb as pb;
@@ -96,6 +97,10 @@ impl maintenance_server::Maintenance for Maintenance {
                 "snapshots are not supported by this server",
             ));
         };
+        let is_certified = request.extensions().get::<CertificateName>().is_some();
+        if !(is_certified || self.0.node.auth().is_enabled() || self.0.options.snapshots_without_quorum) {
+            confirm_no_login_is_needed(&self.0.node).await?;
+        }
         let (source, warning) = self.0.node.snapshot_with_warning(&caller).await.map_err(status)?;
         let mut response = Response::new(snapshot::blobs(Arc::clone(&self.0), source, writer).await?);
         if let Some(warning) = warning {
@@ -128,6 +133,19 @@ impl maintenance_server::Maintenance for Maintenance {
             .map_err(status)?;
         self.0.fill(&mut response.header);
         Ok(Response::new(response))
+    }
+}
+
+/// Catches up with a quorum, because the member may have missed `auth enable`.
+async fn confirm_no_login_is_needed(node: &node::Handle) -> Result<(), Status> {
+    // Longer than an election.
+    match tokio::time::timeout(3 * node.election_timeout(), node.read_barrier()).await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(_)) | Err(_) => Err(Status::failed_precondition(format!(
+            "quorate: this member has no quorum, so it cannot know whether you need a password. To save its data, stop it \
+             and run `quorateutl member export` on its machine, or restart it with {}",
+            support::Unsafe::SnapshotWithoutQuorum
+        ))),
     }
 }
 

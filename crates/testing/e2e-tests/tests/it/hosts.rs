@@ -142,7 +142,8 @@ async fn a_snapshot_in_place_of_the_database_stops_the_start() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_without_its_first_quorum_serves_only_operators() {
-    let mut cluster = Cluster::start(3).await;
+    let setup = e2e_tests::Setup::default().flag("--unsafe-allow=snapshot-without-quorum");
+    let mut cluster = setup.start(3).await;
     cluster
         .client_of(0)
         .await

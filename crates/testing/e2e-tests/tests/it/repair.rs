@@ -73,7 +73,7 @@ fn damage_store(member: &Member) {
     flip(&table, size(&table) / 2);
 }
 
-fn damage_log(member: &Member) {
+pub fn damage_log(member: &Member) {
     flip(
         &files(&member.data_dir().join("member/wal"), "wal")
             .into_iter()

@@ -29,6 +29,7 @@ fn start() -> Listener {
     // Never deleted, because the listener runs until the process ends.
     let dir = crate::scratch::directory().keep();
     let options = Options {
+        authenticator: None,
         identity: Identity {
             cluster: ClusterId(1),
             member: MemberId(1),

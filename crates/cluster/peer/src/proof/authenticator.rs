@@ -1,0 +1,273 @@
+//! Fetches and stores keys for the rules in `trust.rs`.
+
+use super::keys::{SecretKey, Signature};
+use super::trust::{Claim, Demand, Endorsement, Fetched, Greeting, Introduction, Roster, Stored, Trust};
+use super::wire::{Answer, Network, PROOF};
+use super::{ProofBug, file};
+use crate::identity::{CLUSTER, MEMBER};
+use crate::{Connector, Error};
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared, select_ok};
+use model::{ClusterId, MemberId};
+use parking_lot::Mutex;
+use seeded_bugs::seeded_bug;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Time for which a request waits for its sender's key. The fetch continues, and the sender repeats its request.
+const FETCH_PATIENCE: Duration = Duration::from_millis(300);
+/// Pause after a fetch. Anyone can cause one.
+const FETCH_PAUSE: Duration = Duration::from_millis(100);
+
+/// Returns the present state of the member, unless it has stopped.
+type RosterSource = Box<dyn Fn() -> Option<Roster> + Send + Sync>;
+
+/// Whom a member expects at a URL.
+#[derive(Clone, Copy)]
+pub(crate) enum Callee {
+    /// This member, whose listed URL it is.
+    Listed(MemberId),
+    /// This member, which has named the URL in an accepted request.
+    Announced(MemberId),
+    /// Any member of the cluster. A repair knows only their URLs.
+    Any,
+}
+
+/// Proves this member to its peers, and checks their proofs.
+pub struct Authenticator {
+    cluster: ClusterId,
+    member: MemberId,
+    network: Box<dyn Network>,
+    trust: Mutex<Trust>,
+    roster: OnceLock<RosterSource>,
+    /// For the processes that have last greeted this member.
+    proofs: Mutex<BTreeMap<MemberId, Signature>>,
+    /// The fetches that are running or pausing.
+    fetches: Mutex<BTreeMap<MemberId, Shared<BoxFuture<'static, ()>>>>,
+    unsaved: watch::Sender<Option<Stored>>,
+}
+
+impl Authenticator {
+    /// Reads the keys in a data directory, or creates one. Must be called within a tokio runtime, which stores the changes.
+    pub fn open(data_dir: &Path, own: (ClusterId, MemberId), connector: Arc<dyn Connector>) -> Arc<Self> {
+        let path = file::path(data_dir);
+        let trust = Trust::new(own, file::load(&path), SecretKey::generate(), rand::random());
+        let (authenticator, mut unsaved) = Self::new(own, trust, Box::new(connector));
+        tokio::spawn(async move {
+            while unsaved.changed().await.is_ok() {
+                let (path, stored) = (path.clone(), unsaved.borrow_and_update().clone());
+                let save = move || stored.inspect(|stored| file::save(&path, stored));
+                let _ = tokio::task::spawn_blocking(save).await;
+            }
+        });
+        authenticator
+    }
+
+    /// Also returns the state to store.
+    pub(super) fn new(
+        (cluster, member): (ClusterId, MemberId),
+        trust: Trust,
+        network: Box<dyn Network>,
+    ) -> (Arc<Self>, watch::Receiver<Option<Stored>>) {
+        let (unsaved, receiver) = watch::channel(None);
+        let authenticator = Authenticator {
+            cluster,
+            member,
+            network,
+            trust: Mutex::new(trust),
+            roster: OnceLock::new(),
+            proofs: Mutex::default(),
+            fetches: Mutex::default(),
+            unsaved,
+        };
+        (Arc::new(authenticator), receiver)
+    }
+
+    /// Sets the source of the member's state. The node has it, and needs its peers first. Until then, no request is accepted.
+    pub fn attach(&self, roster: impl Fn() -> Option<Roster> + Send + Sync + 'static) {
+        let _ = self.roster.set(Box::new(roster));
+    }
+
+    fn roster(&self) -> Option<Roster> {
+        self.roster.get()?()
+    }
+
+    fn update<T>(&self, change: impl FnOnce(&mut Trust) -> T) -> T {
+        let roster = self.roster();
+        let mut trust = self.trust.lock();
+        let result = change(&mut trust);
+        if let Some(stored) = trust.take_unsaved(roster.as_ref()) {
+            self.unsaved.send_replace(Some(stored));
+        }
+        result
+    }
+
+    /// Returns the members that keep the port open although clients need credentials: those that run etcd or Quorate 0.6.
+    pub fn members_without_key(&self) -> Vec<MemberId> {
+        let roster = self.roster().filter(|roster| roster.demand == Demand::Everyone);
+        roster.map_or_else(Vec::new, |roster| self.trust.lock().members_without_key(&roster))
+    }
+
+    /// Returns whether this member may stay connected to another one, which may have named itself while the port was open.
+    pub fn knows(&self, member: MemberId) -> bool {
+        self.roster()
+            .is_none_or(|roster| self.trust.lock().knows(member, &roster))
+    }
+
+    /// Returns whether clients need credentials, and peers have no certificates.
+    pub(crate) fn is_strict(&self) -> bool {
+        self.roster()
+            .is_none_or(|roster| roster.demand == Demand::Everyone)
+    }
+
+    /// Introduces this member at a URL, and returns its proof if the expected member responds with a key.
+    #[seeded_bug(ProofBug::SignsForAnyone, expected.is_none_or(..) => true)]
+    pub(crate) async fn introduce(&self, url: &str, callee: Callee) -> Result<Option<Signature>, Error> {
+        let own = self.trust.lock().introduction();
+        let answer = self.network.ask(url, Some(own)).await?;
+        let expected = match callee {
+            Callee::Listed(member) | Callee::Announced(member) => Some(member),
+            Callee::Any => None,
+        };
+        if let Callee::Listed(member) = callee
+            && let Some(fetched) = self.fetched(member, &answer)
+        {
+            self.update(|trust| trust.on_fetched(member, Some(fetched)));
+        }
+        let Answer::Greeting(greeting) = answer else {
+            return Ok(None);
+        };
+        // Whoever has this URL could pass on another member's greeting, and then use the proof there.
+        if greeting.cluster != self.cluster.0 || !expected.is_none_or(|member| member.0 == greeting.member) {
+            return Ok(None);
+        }
+        let proof = self.update(|trust| {
+            if let Some(signature) = greeting.endorsement.clone() {
+                let by = greeting.member;
+                trust.on_endorsement(Endorsement { by, signature });
+            }
+            trust.proof_for(&greeting)
+        });
+        if let Some(member) = expected {
+            self.proofs.lock().insert(member, proof.clone());
+        }
+        Ok(Some(proof))
+    }
+
+    /// Returns the headers of a single request to a listed URL. For any other URL, they have no proof.
+    pub(crate) async fn headers_for(&self, url: &str) -> Result<Vec<(&'static str, String)>, Error> {
+        let listed = self.roster().and_then(|roster| {
+            let mut members = roster.cluster.listed();
+            Some(
+                members
+                    .find(|member| member.peer_urls.iter().any(|it| it == url))?
+                    .id,
+            )
+        });
+        let mut headers = vec![
+            (CLUSTER, self.cluster.to_string()),
+            (MEMBER, self.member.to_string()),
+        ];
+        // The successor of a member without a key introduces itself, and is asked when this member reconnects.
+        if let Some(member) = listed.filter(|member| !self.trust.lock().has_no_key(*member)) {
+            let proof = self.introduce(url, Callee::Listed(member)).await?;
+            headers.extend(proof.map(|proof| (PROOF, proof.0)));
+        }
+        Ok(headers)
+    }
+
+    /// Returns the proof from the last introduction to a member.
+    pub(crate) fn proof_for(&self, member: MemberId) -> Option<Signature> {
+        self.proofs.lock().get(&member).cloned()
+    }
+
+    pub(crate) fn forget(&self, member: MemberId) {
+        self.proofs.lock().remove(&member);
+    }
+
+    /// Returns whether to repeat the introduction, because the member did not list or reach this one the last time.
+    pub(crate) fn awaits_endorsement(&self, member: MemberId) -> bool {
+        self.trust.lock().awaits_endorsement(member)
+    }
+
+    pub(super) fn anonymous_greeting(&self) -> Greeting {
+        self.update(|trust| trust.greeting(None))
+    }
+
+    /// Responds to a request for the key.
+    pub(super) async fn greet(self: &Arc<Self>, other: Option<Introduction>) -> Greeting {
+        let other = other.filter(|other| other.cluster == self.cluster.0);
+        if let Some((other, roster)) = other.as_ref().zip(self.roster())
+            && !self.trust.lock().has_fetched(other)
+        {
+            self.fetch(MemberId(other.member), &roster).await;
+            if !self.trust.lock().has_fetched(other) {
+                self.update(|trust| trust.on_introduction(other, &roster));
+            }
+        }
+        self.update(|trust| trust.greeting(other.as_ref()))
+    }
+
+    /// Returns whether a request may pass, by the keys that are known.
+    pub(crate) fn accepts(&self, claim: &mut Claim) -> bool {
+        self.roster()
+            .is_some_and(|roster| self.trust.lock().accepts(claim, &roster))
+    }
+
+    /// Like [`Authenticator::accepts`], but finds out first whether the sender has another key, or no longer has one.
+    #[seeded_bug(ProofBug::KeyNeverRefreshed, return self.accepts(claim))]
+    pub(crate) async fn admits(self: &Arc<Self>, claim: &mut Claim) -> bool {
+        if self.accepts(claim) {
+            return true;
+        }
+        if let Some((member, roster)) = claim.member.zip(self.roster()) {
+            self.fetch(member, &roster).await;
+        }
+        self.accepts(claim)
+    }
+
+    /// Asks the listed URLs of a member for its key, unless that has just happened.
+    async fn fetch(self: &Arc<Self>, member: MemberId, roster: &Roster) {
+        let Some(listed) = roster.listed(member).filter(|_| member != self.member) else {
+            return;
+        };
+        let start = || {
+            let (this, urls) = (self.clone(), listed.peer_urls.clone());
+            let (finish, finished) = tokio::sync::oneshot::channel::<()>();
+            tokio::spawn(async move {
+                let fetched = this.ask_all(member, &urls).await;
+                this.update(|trust| trust.on_fetched(member, fetched));
+                drop(finish);
+                tokio::time::sleep(FETCH_PAUSE).await;
+                this.fetches.lock().remove(&member);
+            });
+            finished.map(drop).boxed().shared()
+        };
+        let fetch = self.fetches.lock().entry(member).or_insert_with(start).clone();
+        let _ = tokio::time::timeout(FETCH_PATIENCE, fetch).await;
+    }
+
+    async fn ask_all(&self, member: MemberId, urls: &[String]) -> Option<Fetched> {
+        let ask = async |url: &str| self.fetched(member, &self.network.ask(url, None).await.ok()?);
+        let requests: Vec<_> = urls
+            .iter()
+            .map(|url| ask(url).map(|it| it.ok_or(())).boxed())
+            .collect();
+        match requests.is_empty() {
+            true => None,
+            false => Some(select_ok(requests).await.ok()?.0),
+        }
+    }
+
+    /// Returns what the response from a listed URL says about its member. Another one may have taken over the address.
+    fn fetched(&self, member: MemberId, answer: &Answer) -> Option<Fetched> {
+        match answer {
+            Answer::Greeting(other) => ((other.cluster, other.member) == (self.cluster.0, member.0))
+                .then(|| Fetched::Key(other.key.clone())),
+            Answer::NoKey(cluster) => (*cluster == self.cluster).then_some(Fetched::NoKey),
+        }
+    }
+}

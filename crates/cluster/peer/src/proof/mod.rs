@@ -1,0 +1,69 @@
+//! How members prove who they are without certificates.
+//!
+//! The only thing that the members of such a cluster share is their list of peer URLs. Each member therefore creates a key
+//! pair, and the others fetch its public key from its listed URL. No secret leaves a machine, so there is none to hand out or
+//! to replace when a member is removed.
+//!
+//! ```text
+//! GET  /quorate/key   a Greeting: the member's public key, and the challenge of its process
+//! POST /quorate/key   the same for an Introduction, with an endorsement of the sender's key
+//! ```
+//!
+//! A member introduces itself whenever it connects. Its requests then have the header `quorate-proof`, which is its signature
+//! of the receiver's ID and challenge. A proof is therefore useless at any other member, and after the receiver's restart.
+//!
+//! - **Keys are stored,** so a member needs to be reachable only once. A key that doesn't fit is fetched again, which covers
+//!   restores and lost files.
+//! - **Endorsements** let a member accept one that it cannot reach, or that has joined while it was down. An endorsement is the
+//!   signature of a member that has fetched the key itself.
+//! - **etcd and Quorate 0.6 have no key.** While one of them responds at a listed URL, anyone could pose as it, so the port
+//!   is open. It closes when the last of them is upgraded or removed, and so do the connections that have no proof.
+//!
+//! `trust.rs` has the rules, and `model.rs` checks them. `server/access.rs` lists the paths that need no proof.
+
+mod authenticator;
+mod file;
+mod keys;
+#[cfg(test)]
+mod model;
+mod successors;
+mod trust;
+pub(crate) mod wire;
+
+pub use authenticator::Authenticator;
+pub(crate) use authenticator::Callee;
+pub use successors::Successors;
+pub(crate) use trust::Claim;
+pub use trust::{Demand, Roster};
+
+seeded_bugs::declare! {
+    /// Bugs that the model of this module must find.
+    pub enum ProofBug {
+        /// A removed member keeps its access.
+        RemovedKeepsAccess,
+        /// A removed member can endorse others.
+        RemovedEndorses,
+        /// Any signature counts as an endorsement.
+        EndorsementUnchecked,
+        /// A member that has joined while this one was down is never accepted.
+        EndorsementIgnored,
+        /// A proof is valid for every process of its receiver.
+        ChallengeIgnored,
+        /// A member signs the challenge of whoever responds, which may have copied it from another member.
+        SignsForAnyone,
+        /// A key that doesn't fit is not fetched again.
+        KeyNeverRefreshed,
+        /// A restart forgets the keys of the others.
+        KeysNotStored,
+        /// The port stays open after the last member without a key is removed.
+        StaysOpen,
+        /// A member that may have missed `auth enable` accepts anyone.
+        OpenWithoutQuorum,
+        /// A member that joins accepts nobody, because it has no list yet.
+        JoinerKnowsNobody,
+        /// A process at any address can join.
+        StrangerJoins,
+        /// The successor of a member cannot join once that member is removed.
+        SuccessorForgotten,
+    }
+}

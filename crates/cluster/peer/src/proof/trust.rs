@@ -1,0 +1,350 @@
+//! What a member knows about the keys of the others, and whom it therefore accepts. Without I/O.
+
+use super::ProofBug;
+use super::keys::{PublicKey, SecretKey, Signature, Statement};
+use membership::{Cluster, Member};
+use model::{ClusterId, MemberId};
+use seeded_bugs::seeded_bug;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// Endorsements that a member keeps of its own key. One of them must come from a member that the receiver knows.
+const ENDORSEMENTS_MAX: usize = 32;
+
+/// Who must prove to be a member.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Demand {
+    /// Nobody: peers have certificates, or clients need no credentials either.
+    Nobody,
+    /// Everyone, if the keys of all members are known. This member has no quorum, so it may have missed `auth enable`.
+    IfKeysAreKnown,
+    /// Everyone, because clients need credentials.
+    Everyone,
+}
+
+/// The state of a member that decides about its peers.
+#[derive(Clone)]
+pub struct Roster {
+    pub(super) cluster: Arc<Cluster>,
+    pub(super) demand: Demand,
+}
+
+impl Roster {
+    /// A member that joins passes through earlier lists, which lack itself and perhaps all present members. It then goes by the
+    /// list from its start.
+    #[seeded_bug(ProofBug::JoinerKnowsNobody, applied.listed().any(..) => true)]
+    pub fn new(own: MemberId, applied: Arc<Cluster>, at_start: &[Member], demand: Demand) -> Roster {
+        let cluster = match applied.listed().any(|member| member.id == own) {
+            true => applied,
+            false => {
+                let members = at_start.iter().filter(|member| !applied.is_removed(member.id));
+                let cluster = Cluster::from_members(applied.id(), members.cloned().collect());
+                Arc::new(cluster.with_removed(applied.removed()))
+            }
+        };
+        Roster { cluster, demand }
+    }
+
+    pub(super) fn listed(&self, id: MemberId) -> Option<&Member> {
+        self.cluster.listed().find(|member| member.id == id)
+    }
+}
+
+/// The sender that a request names, and its proof.
+#[derive(Clone)]
+pub(crate) struct Claim {
+    pub(crate) member: Option<MemberId>,
+    proof: Option<Signature>,
+    /// The key that has signed the proof, once that was checked.
+    signer: Option<PublicKey>,
+}
+
+impl Claim {
+    pub(crate) fn new(member: Option<MemberId>, proof: Option<Signature>) -> Claim {
+        Claim {
+            member,
+            proof,
+            signer: None,
+        }
+    }
+
+    /// Returns whether both have the same sender and proof.
+    pub(crate) fn is_like(&self, other: &Claim) -> bool {
+        (self.member, &self.proof) == (other.member, &other.proof)
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Endorsement {
+    pub(super) by: u64,
+    pub(super) signature: Signature,
+}
+
+/// What a member sends when it connects. All of it is public.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Introduction {
+    pub(super) cluster: u64,
+    pub(super) member: u64,
+    pub(super) key: PublicKey,
+    pub(super) endorsements: Vec<Endorsement>,
+}
+
+/// What a member tells anyone who asks for its key.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Greeting {
+    pub(super) cluster: u64,
+    pub(super) member: u64,
+    pub(super) key: PublicKey,
+    pub(super) challenge: u128,
+    /// Of the key in the introduction.
+    pub(super) endorsement: Option<Signature>,
+}
+
+/// What has last responded at the listed URL of a member.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Fetched {
+    Key(PublicKey),
+    /// etcd or Quorate 0.6.
+    NoKey,
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Endorsed {
+    key: PublicKey,
+    by: u64,
+}
+
+/// The part that outlasts a restart.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Stored {
+    cluster: u64,
+    member: u64,
+    secret: SecretKey,
+    fetched: BTreeMap<u64, Fetched>,
+    endorsed: BTreeMap<u64, Endorsed>,
+    /// Of the own key, oldest first.
+    endorsements: VecDeque<Endorsement>,
+}
+
+pub(super) struct Trust {
+    stored: Stored,
+    is_saved: bool,
+    key: PublicKey,
+    challenge: u128,
+    /// The members whose listed URLs did not respond to the last request for their key.
+    silent: BTreeSet<u64>,
+}
+
+impl Trust {
+    /// Continues with `stored` if that belongs to this member, and otherwise starts with `secret`.
+    #[seeded_bug(ProofBug::KeysNotStored, stored.filter(..) => _.map(|it| Stored { fetched: BTreeMap::new(), ..it }))]
+    pub(super) fn new(
+        (ClusterId(cluster), MemberId(member)): (ClusterId, MemberId),
+        stored: Option<Stored>,
+        secret: SecretKey,
+        challenge: u128,
+    ) -> Trust {
+        let own = stored.filter(|stored| (stored.cluster, stored.member) == (cluster, member));
+        let is_saved = own.is_some();
+        let stored = own.unwrap_or(Stored {
+            cluster,
+            member,
+            secret,
+            fetched: BTreeMap::new(),
+            endorsed: BTreeMap::new(),
+            endorsements: VecDeque::new(),
+        });
+        Trust {
+            key: stored.secret.public(),
+            stored,
+            is_saved,
+            challenge,
+            silent: BTreeSet::new(),
+        }
+    }
+
+    /// Returns the state to store, if it has changed. It no longer has the removed members.
+    pub(super) fn take_unsaved(&mut self, roster: Option<&Roster>) -> Option<Stored> {
+        if std::mem::replace(&mut self.is_saved, true) {
+            return None;
+        }
+        let stays = |member: &u64| !roster.is_some_and(|it| it.cluster.is_removed(MemberId(*member)));
+        self.stored.fetched.retain(|member, _| stays(member));
+        self.stored.endorsed.retain(|member, _| stays(member));
+        self.silent.retain(stays);
+        Some(self.stored.clone())
+    }
+
+    pub(super) fn introduction(&self) -> Introduction {
+        Introduction {
+            cluster: self.stored.cluster,
+            member: self.stored.member,
+            key: self.key.clone(),
+            endorsements: self.stored.endorsements.iter().cloned().collect(),
+        }
+    }
+
+    /// Returns the response to a request for the key.
+    pub(super) fn greeting(&self, to: Option<&Introduction>) -> Greeting {
+        let (cluster, member) = (self.stored.cluster, self.stored.member);
+        let endorsement = to.filter(|other| self.has_fetched(other)).map(|other| {
+            self.stored.secret.sign(&Statement::Endorsement {
+                cluster,
+                by: member,
+                member: other.member,
+                key: &other.key,
+            })
+        });
+        Greeting {
+            cluster,
+            member,
+            key: self.key.clone(),
+            challenge: self.challenge,
+            endorsement,
+        }
+    }
+
+    /// Returns whether the key in an introduction is the one from its sender's listed URL.
+    pub(super) fn has_fetched(&self, other: &Introduction) -> bool {
+        other.cluster == self.stored.cluster && self.fetched_key(other.member) == Some(&other.key)
+    }
+
+    /// Returns the proof for the process that has sent a greeting.
+    pub(super) fn proof_for(&self, other: &Greeting) -> Signature {
+        let statement = self.proof(self.stored.member, other.member, other.challenge);
+        self.stored.secret.sign(&statement)
+    }
+
+    #[seeded_bug(ProofBug::ChallengeIgnored, Statement::Proof {..} => Statement::Proof { cluster: 0, from, to, challenge: 0 })]
+    fn proof(&self, from: u64, to: u64, challenge: u128) -> Statement<'static> {
+        let cluster = self.stored.cluster;
+        Statement::Proof {
+            cluster,
+            from,
+            to,
+            challenge,
+        }
+    }
+
+    /// Handles the response from a listed URL of a member, or the silence of all of them.
+    pub(super) fn on_fetched(&mut self, MemberId(member): MemberId, fetched: Option<Fetched>) {
+        let Some(fetched) = fetched else {
+            self.silent.insert(member);
+            return;
+        };
+        self.silent.remove(&member);
+        self.is_saved &= self.stored.endorsed.remove(&member).is_none();
+        self.is_saved &= self.stored.fetched.insert(member, fetched.clone()) == Some(fetched);
+    }
+
+    /// Keeps an endorsement of the own key.
+    pub(super) fn on_endorsement(&mut self, endorsement: Endorsement) {
+        let kept = &mut self.stored.endorsements;
+        if !kept.contains(&endorsement) {
+            kept.retain(|earlier| earlier.by != endorsement.by);
+            kept.drain(..kept.len().saturating_sub(ENDORSEMENTS_MAX - 1));
+            kept.push_back(endorsement);
+            self.is_saved = false;
+        }
+    }
+
+    /// Returns whether a member has a key, and has not endorsed this one's yet.
+    pub(super) fn awaits_endorsement(&self, MemberId(member): MemberId) -> bool {
+        self.fetched_key(member).is_some() && self.stored.endorsements.iter().all(|it| it.by != member)
+    }
+
+    /// Accepts the key in an introduction if a known member has endorsed it.
+    #[seeded_bug(ProofBug::EndorsementIgnored, return)]
+    #[seeded_bug(ProofBug::RemovedEndorses, roster.cluster.is_removed(..) => false)]
+    #[seeded_bug(ProofBug::EndorsementUnchecked, key.has_signed(..) => true)]
+    pub(super) fn on_introduction(&mut self, other: &Introduction, roster: &Roster) {
+        let is_valid = |endorsement: &&Endorsement| {
+            let statement = Statement::Endorsement {
+                cluster: self.stored.cluster,
+                by: endorsement.by,
+                member: other.member,
+                key: &other.key,
+            };
+            let own = (endorsement.by == self.stored.member).then_some(&self.key);
+            let key = own.or(self.fetched_key(endorsement.by));
+            !roster.cluster.is_removed(MemberId(endorsement.by))
+                && key.is_some_and(|key| key.has_signed(&statement, &endorsement.signature))
+        };
+        // The newest, because its member is the least likely to be removed soon.
+        let mut newest = other.endorsements.iter().rev().take(ENDORSEMENTS_MAX);
+        if let Some(endorsement) = newest.find(is_valid) {
+            let (key, by) = (other.key.clone(), endorsement.by);
+            let endorsed = Endorsed { key, by };
+            self.is_saved &= self.stored.endorsed.insert(other.member, endorsed.clone()) == Some(endorsed);
+        }
+    }
+
+    fn fetched_key(&self, member: u64) -> Option<&PublicKey> {
+        match self.stored.fetched.get(&member)? {
+            Fetched::Key(key) => Some(key),
+            Fetched::NoKey => None,
+        }
+    }
+
+    pub(super) fn has_no_key(&self, MemberId(member): MemberId) -> bool {
+        self.stored.fetched.get(&member) == Some(&Fetched::NoKey)
+    }
+
+    /// Returns the keys that prove a member. It need not be listed, because a restart can go back to an earlier list.
+    #[seeded_bug(ProofBug::RemovedKeepsAccess, roster.cluster.is_removed(id) => false)]
+    #[seeded_bug(ProofBug::RemovedEndorses, roster.cluster.is_removed(MemberId(endorsed.by)) => false)]
+    fn keys_of(&self, id: MemberId, roster: &Roster) -> impl Iterator<Item = &PublicKey> {
+        let fetched = self.fetched_key(id.0);
+        let endorsed = self.stored.endorsed.get(&id.0).filter(|endorsed| {
+            // What responds at the listed URL decides, because an endorsement can be of an earlier key.
+            (fetched.is_none() || self.silent.contains(&id.0))
+                && (roster.listed(id).is_some() || !roster.cluster.is_removed(MemberId(endorsed.by)))
+        });
+        let is_member = !roster.cluster.is_removed(id);
+        let keys = fetched.into_iter().chain(endorsed.map(|endorsed| &endorsed.key));
+        keys.filter(move |_| is_member)
+    }
+
+    /// Returns the members that run etcd or Quorate 0.6.
+    #[seeded_bug(ProofBug::StaysOpen, roster.listed(*id).is_some() => true)]
+    pub(super) fn members_without_key(&self, roster: &Roster) -> Vec<MemberId> {
+        let known = self.stored.fetched.keys().copied().map(MemberId);
+        known
+            .filter(|id| self.has_no_key(*id) && roster.listed(*id).is_some())
+            .collect()
+    }
+
+    /// Returns whether requests need no proof.
+    #[seeded_bug(ProofBug::OpenWithoutQuorum, others.any(..) => true)]
+    pub(super) fn is_open(&self, roster: &Roster) -> bool {
+        let listed = roster.cluster.listed();
+        let mut others = listed.filter(|member| member.id.0 != self.stored.member);
+        match roster.demand {
+            Demand::Nobody => true,
+            Demand::IfKeysAreKnown if others.any(|it| self.keys_of(it.id, roster).next().is_none()) => true,
+            Demand::IfKeysAreKnown | Demand::Everyone => !self.members_without_key(roster).is_empty(),
+        }
+    }
+
+    /// Returns whether this member may stay connected to one that has named its own URLs.
+    pub(super) fn knows(&self, id: MemberId, roster: &Roster) -> bool {
+        roster.listed(id).is_some() || self.keys_of(id, roster).next().is_some() || self.is_open(roster)
+    }
+
+    /// Returns whether a request may pass.
+    pub(super) fn accepts(&self, claim: &mut Claim, roster: &Roster) -> bool {
+        if self.is_open(roster) {
+            return true;
+        }
+        let (Some(member), Some(proof)) = (claim.member, &claim.proof) else {
+            return false;
+        };
+        let statement = self.proof(member.0, self.stored.member, self.challenge);
+        let is_signer =
+            |key: &&PublicKey| claim.signer.as_ref() == Some(key) || key.has_signed(&statement, proof);
+        claim.signer = self.keys_of(member, roster).find(is_signer).cloned();
+        claim.signer.is_some()
+    }
+}

@@ -1,0 +1,105 @@
+//! Decides which requests reach their handlers. A path needs a proof unless [`EXCEPTIONS`] lists it.
+
+use super::service::Service;
+use crate::ConnectionHandle;
+use crate::http::foundings::{self, caller_of};
+use crate::http::{CAPABILITIES_PATH, STORE_ENGINE_PATH, STORE_FORMAT_PATH, join, text};
+use crate::identity::{CLUSTER_MISMATCH, REMOVED};
+use crate::proof::wire;
+use crate::snapshot::fetch;
+use http::{Extensions, HeaderMap, Request, Response, StatusCode};
+use hyper::body::Incoming;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::metadata::MetadataMap;
+
+/// Error for a request without a valid proof. Members repeat such a request.
+pub(crate) const UNPROVEN: &str = "the sender has not proved that it is a member: the receiver must list it, and reach its peer URL \
+                        (docs/threat-model.md#the-peer-port)";
+
+/// Who can use a path.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Access {
+    Members,
+    /// Anyone. The path changes nothing, and a process needs it before it can prove anything.
+    Anyone,
+    /// Anyone can ask, and the handler is told whether a member does.
+    ByHandler,
+}
+
+/// The HTTP paths that need no proof.
+const EXCEPTIONS: [(&str, Access); 11] = [
+    (wire::PATH, Access::Anyone),
+    ("/version", Access::Anyone),
+    ("/members", Access::Anyone),
+    ("/health", Access::Anyone),
+    ("/downgrade/enabled", Access::Anyone),
+    ("/raft/probing", Access::Anyone),
+    (CAPABILITIES_PATH, Access::Anyone),
+    (STORE_ENGINE_PATH, Access::Anyone),
+    (STORE_FORMAT_PATH, Access::Anyone),
+    (foundings::PATH, Access::ByHandler),
+    (join::JOIN_PATH, Access::ByHandler),
+];
+
+impl Access {
+    pub(super) fn of(path: &str, is_grpc: bool) -> Access {
+        let exception = EXCEPTIONS.iter().find(|(listed, _)| !is_grpc && *listed == path);
+        exception.map_or(Access::Members, |(_, access)| *access)
+    }
+}
+
+/// The sender of a request, as far as it is known.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Standing {
+    /// It has a proof, or the port is open.
+    Member,
+    Stranger,
+}
+
+impl Service {
+    /// Checks the proof of a request. Its connection then lasts only as long as the proof is accepted.
+    pub(super) async fn standing(&self, headers: &HeaderMap, extensions: &Extensions) -> Standing {
+        let Some(authenticator) = &self.shared.authenticator else {
+            return Standing::Member;
+        };
+        let Some(connection) = extensions.get::<ConnectionHandle>() else {
+            return Standing::Stranger;
+        };
+        let mut claim = connection.recall(wire::claim_of(headers));
+        match authenticator.admits(&mut claim).await && connection.remember(claim) {
+            true => Standing::Member,
+            false => Standing::Stranger,
+        }
+    }
+
+    /// Returns the response to a stranger. A member of another cluster and a removed one learn that instead.
+    pub(super) fn refuse(&self, request: &Request<Incoming>, is_grpc: bool) -> Response<Body> {
+        let (shared, headers) = (&self.shared, request.headers());
+        let caller = caller_of(headers);
+        let is_foreign = caller.is_some_and(|(cluster, _)| cluster != shared.identity.cluster);
+        // With another founding, this member may be the one whose list is wrong.
+        let is_removed = caller.is_some_and(|(_, member)| self.requests.is_removed(member))
+            && !is_foreign
+            && shared.check_founding(headers).is_ok();
+        let (status, reason) = match (is_foreign, is_removed) {
+            (true, _) => (StatusCode::PRECONDITION_FAILED, CLUSTER_MISMATCH),
+            (_, true) if is_grpc || request.uri().path() == fetch::PATH => (StatusCode::GONE, REMOVED),
+            // Not 403, by which etcd concludes that it was removed.
+            _ => (StatusCode::UNAUTHORIZED, UNPROVEN),
+        };
+        let connection = request.extensions().get::<ConnectionHandle>();
+        self.requests
+            .on_rejected(connection.map_or("", ConnectionHandle::remote_addr), reason);
+        if !is_grpc {
+            return text(status, format!("{reason}\n")).map(Body::new);
+        }
+        let metadata = MetadataMap::from_headers(headers.clone());
+        match caller.map(|_| shared.identity.check(&metadata)) {
+            Some(Err(mismatch)) => mismatch,
+            _ if is_removed => Status::failed_precondition(REMOVED),
+            _ => Status::unauthenticated(UNPROVEN),
+        }
+        .into_http()
+    }
+}
