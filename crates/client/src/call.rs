@@ -99,12 +99,13 @@ impl Client {
     }
 
     async fn connect_with(addresses: Vec<String>, options: Options, login: Login) -> Result<Client> {
+        let usable = options.usable(&addresses);
         let token = options.token.as_deref().map(header).transpose()?;
         let client = Client {
             timeout: options.timeout,
             last_write: Arc::default(),
             login,
-            shared: Shared::new(options, &addresses, token)?,
+            shared: Shared::new(options, &usable, token)?,
         };
         if client.shared.options.connect_first {
             client.failover().connect().await?;

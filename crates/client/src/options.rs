@@ -28,8 +28,45 @@ pub struct Options {
     pub credentials: Option<(String, String)>,
     /// Token to use instead of credentials.
     pub token: Option<String>,
-    /// TLS settings. If set, endpoints without a scheme use TLS.
+    /// TLS settings. If set, endpoints without a scheme use TLS, and no password or token is sent to an `http` endpoint.
     pub tls: Option<Tls>,
+}
+
+impl Options {
+    /// Returns whether an endpoint has the scheme `http`, although these options ask for TLS. A Unix socket is protected
+    /// by its directory.
+    #[doc(hidden)]
+    pub fn lacks_tls(&self, endpoint: &str) -> bool {
+        let is_plain = |it: Endpoint| it.tls == Some(false) && matches!(it.address, Address::Tcp(_));
+        self.tls.is_some() && Endpoint::parse(endpoint.trim()).is_ok_and(is_plain)
+    }
+
+    /// Returns those URLs of a member or a cluster at which the client may log in, or all if there is none.
+    #[doc(hidden)]
+    pub fn usable(&self, endpoints: &[String]) -> Vec<String> {
+        let mut usable = endpoints.to_vec();
+        if self.has_secret() && !endpoints.iter().all(|endpoint| self.lacks_tls(endpoint)) {
+            usable.retain(|endpoint| !self.lacks_tls(endpoint));
+        }
+        usable
+    }
+
+    pub(crate) fn has_secret(&self) -> bool {
+        self.credentials.is_some() || self.token.is_some()
+    }
+
+    /// Fails if a password or a token would reach the endpoint without the TLS that these options ask for.
+    pub(crate) fn check_secrecy(&self, endpoint: &str) -> Result<()> {
+        if !self.lacks_tls(endpoint) {
+            return Ok(());
+        }
+        Err(Error::Endpoint {
+            endpoint: endpoint.to_owned(),
+            reason: "a password or token would be sent in plain text, although TLS is configured; use an https URL, or \
+                     remove the CA and the certificate from the client's settings"
+                .to_owned(),
+        })
+    }
 }
 
 impl std::fmt::Debug for Options {
@@ -168,6 +205,48 @@ mod tests {
         };
         let shown = format!("{options:?}");
         assert!(shown.contains("shop") && !shown.contains("secret"), "{shown}");
+    }
+
+    /// Fault: a CA is ignored, and the password crosses the network in plain text.
+    #[tokio::test]
+    async fn secrets_go_to_no_plain_endpoint_if_tls_is_configured() {
+        use crate::Client;
+        use model::pb::etcdserverpb::{AuthUserAddRequest, AuthUserChangePasswordRequest};
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let plain = format!("http://{}", listener.local_addr().unwrap());
+        let anonymous = Options {
+            endpoints: vec![plain.clone()],
+            tls: Some(Tls::default()),
+            ..Options::default()
+        };
+        let (mut user, mut token) = (anonymous.clone(), anonymous.clone());
+        user.credentials = Some(("root".into(), "secret".into()));
+        token.token = Some("secret".into());
+        let client = Client::connect(anonymous.clone()).await.unwrap();
+        let add = AuthUserAddRequest {
+            password: "secret".into(),
+            ..Default::default()
+        };
+        let change = AuthUserChangePasswordRequest {
+            hashed_password: "secret".into(),
+            ..Default::default()
+        };
+        for error in [
+            Client::connect(user.clone()).await.err(),
+            Client::connect(token).await.err(),
+            client.user_add(add).await.err(),
+            client.user_change_password(change).await.err(),
+        ] {
+            assert!(matches!(error, Some(Error::Endpoint { .. })), "{error:?}");
+        }
+        listener.set_nonblocking(true).unwrap();
+        assert!(listener.accept().is_err(), "the client has connected");
+
+        let urls = [plain, "https://a:1".into(), "a:1".into(), "unix:/a".into()];
+        assert_eq!(user.usable(&urls), urls[1..]);
+        assert_eq!(anonymous.usable(&urls), urls);
+        user.tls = None;
+        assert_eq!(user.usable(&urls), urls);
     }
 
     #[test]

@@ -87,16 +87,12 @@ calls! {
         Unsent auth_disable(AuthDisableRequest) -> AuthDisableResponse;
         /// Returns whether authentication is enabled.
         Idempotent auth_status(AuthStatusRequest) -> AuthStatusResponse;
-        /// Adds a user.
-        Unsent user_add(AuthUserAddRequest) -> AuthUserAddResponse;
         /// Returns a user's roles.
         Idempotent user_get(AuthUserGetRequest) -> AuthUserGetResponse;
         /// Lists the users.
         Idempotent user_list(AuthUserListRequest) -> AuthUserListResponse;
         /// Deletes a user.
         Unsent user_delete(AuthUserDeleteRequest) -> AuthUserDeleteResponse;
-        /// Sets a user's password.
-        Unsent user_change_password(AuthUserChangePasswordRequest) -> AuthUserChangePasswordResponse;
         /// Grants a role to a user.
         Unsent user_grant_role(AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse;
         /// Revokes a role from a user.
@@ -164,6 +160,36 @@ calls! {
         /// Takes the next step of a switch to other voters. The endpoint must be the leader.
         Unsent switch(sites::SwitchRequest) -> sites::SwitchResponse;
     }
+}
+
+/// Calls whose request can contain a password.
+macro_rules! password_calls {
+    ($($(#[$doc:meta])* $name:ident($request:ty) -> $answer:ty;)*) => {
+        impl Client {
+            $(
+                $(#[$doc])*
+                pub async fn $name(&self, request: $request) -> Result<$answer> {
+                    if !request.password.is_empty() || !request.hashed_password.is_empty() {
+                        for endpoint in self.failover().addresses() {
+                            self.options().check_secrecy(&endpoint)?;
+                        }
+                    }
+                    let bytes_max = self.options().response_bytes_max;
+                    self.unary(Retry::Unsent, request, move |channel, request| async move {
+                        AuthClient::new(channel).max_decoding_message_size(bytes_max).$name(request).await
+                    })
+                    .await
+                }
+            )*
+        }
+    };
+}
+
+password_calls! {
+    /// Adds a user.
+    user_add(AuthUserAddRequest) -> AuthUserAddResponse;
+    /// Sets a user's password.
+    user_change_password(AuthUserChangePasswordRequest) -> AuthUserChangePasswordResponse;
 }
 
 /// Calls that a status token suffices for, so that they work with a password and without a quorum.

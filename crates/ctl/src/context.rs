@@ -5,7 +5,7 @@ use crate::global_flags::{Global, show_flags};
 use crate::go;
 use crate::output::{print_line, write_out};
 use crate::print::{Format, Printer, Report};
-use client::pb::etcdserverpb::{MemberListRequest, ResponseHeader};
+use client::pb::etcdserverpb::{Member, MemberListRequest, ResponseHeader};
 use client::{Client, Options, Tls};
 use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
@@ -221,9 +221,14 @@ impl Context {
             ))
             .because(error)
         })?;
-        let urls = Vec::from_iter(members.members.into_iter().flat_map(|member| member.client_urls));
+        let urls = Vec::from_iter(members.members.iter().flat_map(|member| self.client_urls(member)));
         crate::advertised::warn_if_unresolvable(&urls).await;
         Ok(urls)
+    }
+
+    /// Returns the URLs of a member, without those at which a login would lack TLS if it has others.
+    pub fn client_urls(&self, member: &Member) -> Vec<String> {
+        self.options.usable(&member.client_urls)
     }
 
     /// Returns the options for further connections.

@@ -62,6 +62,9 @@ impl Dialer {
     /// Parses an endpoint and loads the certificates. `protocol` is for ALPN.
     pub(crate) fn new(endpoint: &str, options: &Options, protocol: &str) -> Result<Dialer> {
         let parsed = Endpoint::parse(endpoint)?;
+        if options.has_secret() {
+            options.check_secrecy(endpoint)?;
+        }
         let mut dialer = Dialer {
             address: parsed.address,
             encryption: None,

@@ -89,7 +89,7 @@ fn find(members: &[Member], word: &str) -> Result<u64> {
 /// A member with another `--max-learners` may have rejected an addition, and would count other voters.
 async fn check_settings(context: &Context, members: &[Member]) -> Result {
     let ask = |member: &'_ Member| {
-        let (id, url) = (member.id, member.client_urls.first().cloned());
+        let (id, url) = (member.id, context.client_urls(member).into_iter().next());
         // The leader reports a member that does not respond.
         async move { Some((id, state_at(context, &url?).await.ok()?.1)) }
     };
