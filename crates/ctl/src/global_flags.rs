@@ -108,7 +108,7 @@ pub struct Global {
     /// Unsafe behaviors of etcd to bring back, such as keep-revision
     #[arg(value_name = "NAMES", long, global = true, env = UnsafeAllow::VARIABLE, default_value = "", hide_default_value = true, hide_env_values = true)]
     pub unsafe_allow: UnsafeAllow,
-    /// Print the values of all global flags to standard error
+    /// Print the values of all global flags to standard error, without passwords and tokens
     #[arg(long, global = true)]
     pub debug: bool,
     /// Names of the flags that the command line or the environment has set.
@@ -123,10 +123,21 @@ impl Global {
     }
 }
 
-/// Prints the global flags as environment variables, for `--debug`.
+/// Prints the global flags as environment variables, for `--debug`. Its output ends up in logs and tickets.
 pub fn show_flags(global: &Global) {
+    let user = match global.user.split_once(':') {
+        Some((name, password)) => format!("{name}:{}", mask(password)),
+        None => global.user.clone(),
+    };
+    let endpoints = global
+        .endpoints
+        .iter()
+        .map(|endpoint| match endpoint.rsplit_once('@') {
+            Some((login, address)) if !endpoint.starts_with("unix") => format!("{}@{address}", mask(login)),
+            _ => endpoint.clone(),
+        });
     let mut flags = vec![
-        ("endpoints", format!("[{}]", global.endpoints.join(","))),
+        ("endpoints", format!("[{}]", Vec::from_iter(endpoints).join(","))),
         ("write-out", global.write_out.clone()),
         ("hex", global.hex.to_string()),
         ("dial-timeout", go::format_duration(global.dial_timeout)),
@@ -144,9 +155,9 @@ pub fn show_flags(global: &Global) {
         ("cert", global.cert.clone()),
         ("key", global.key.clone()),
         ("cacert", global.cacert.clone()),
-        ("auth-jwt-token", global.auth_jwt_token.clone()),
-        ("user", global.user.clone()),
-        ("password", global.password.clone()),
+        ("auth-jwt-token", mask(&global.auth_jwt_token).to_owned()),
+        ("user", user),
+        ("password", mask(&global.password).to_owned()),
         ("discovery-srv", global.discovery_srv.clone()),
         ("discovery-srv-name", global.discovery_srv_name.clone()),
         ("debug", global.debug.to_string()),
@@ -155,6 +166,11 @@ pub fn show_flags(global: &Global) {
     for (flag, value) in flags {
         print_error!("{}={value}", variable(flag));
     }
+}
+
+/// Shows only whether a secret is set.
+fn mask(secret: &str) -> &'static str {
+    if secret.is_empty() { "" } else { "***" }
 }
 
 /// Removes spaces and quotes. etcdctl reads the list as CSV, and `docker run --env-file` keeps the quotes of a value.

@@ -253,11 +253,11 @@ fn environment(matches: &ArgMatches) -> Result<Vec<OsString>> {
         // etcdctl needed it before 3.4, and most tutorials still set it.
         let selects_this_api = name == "ETCDCTL_API" && matches!(value.trim(), "3" | "");
         if name.starts_with(PREFIX) && !selects_this_api && !known.iter().any(|known| *known == name) {
-            let setting = format!("{name}={value}");
+            // The value is left out, because a misspelled variable may hold a password.
             log(
                 "warn",
                 "unrecognized environment variable",
-                &[("environment-variable", &setting)],
+                &[("environment-variable", &name)],
             );
         }
     }

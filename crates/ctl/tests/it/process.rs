@@ -215,6 +215,27 @@ fn quotes_around_endpoints_are_ignored() {
     }
 }
 
+/// Fault: a password ends up in the log of a job.
+#[test]
+fn no_secret_is_printed() {
+    for variable in [
+        ("ETCDCTL_USER", "root:hunter2"),
+        ("ETCDCTL_PASSWORD", "hunter2"),
+        ("ETCDCTL_AUTH_JWT_TOKEN", "hunter2"),
+        ("ETCDCTL_ENDPOINTS", "http://root:hunter2@127.0.0.1:1"),
+        ("ETCDCTL_PASSWD", "hunter2"),
+        ("ETCDCTL_DEST_PASSWORD", "hunter2"),
+    ] {
+        // The format is rejected before any connection is opened.
+        let output = run(&["get", "a", "--debug", "-w", "xml"], &[variable]);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            stderr.contains(variable.0) && !stderr.contains("hunter2"),
+            "{stderr}"
+        );
+    }
+}
+
 #[test]
 fn commands_can_be_abbreviated_and_boolean_flags_take_a_value() {
     // The error is about the arguments, so the command was recognized.
