@@ -27,12 +27,16 @@ initial_members() {
 
 # Prints the flags for TLS. The tools show the server's own certificate, because the chart mounts no other.
 etcdctl_auth_norbac_flags() {
-    local flags=() extra=${ETCD_EXTRA_AUTH_FLAGS:-}
+    local flags=() extra=${ETCD_EXTRA_AUTH_FLAGS:-} secret=${ETCD_ROOT_PASSWORD:-}${ETCDCTL_USER:-}${ETCDCTL_AUTH_JWT_TOKEN:-}
     if [ -f "${ETCD_CERT_FILE:-}" ]; then flags+=("--cert=$ETCD_CERT_FILE" "--key=${ETCD_KEY_FILE:-}"); fi
-    if [ -f "${ETCD_TRUSTED_CA_FILE:-}" ] && ! is_on ETCD_AUTO_TLS; then
-        flags+=("--cacert=$ETCD_TRUSTED_CA_FILE")
-    elif [[ -f ${ETCD_CERT_FILE:-} && -z ${ETCDCTL_CACERT:-} ]] || is_on ETCD_AUTO_TLS; then
+    if [ ! -f "${ETCD_CERT_FILE:-}" ] && is_on ETCD_AUTO_TLS; then
+        # The operator has chosen certificates that nobody can verify.
         flags+=(--insecure-skip-tls-verify)
+    elif [ -f "${ETCD_TRUSTED_CA_FILE:-}" ]; then
+        flags+=("--cacert=$ETCD_TRUSTED_CA_FILE")
+    elif [[ -f ${ETCD_CERT_FILE:-} && -z ${ETCDCTL_CACERT:-} && $extra != *--cacert* ]]; then
+        # The chart gives all pods one certificate, so only a server with that certificate gets the password.
+        if [[ -n $secret || $extra == *--user* ]]; then flags+=("--cacert=$ETCD_CERT_FILE"); else flags+=(--insecure-skip-tls-verify); fi
     fi
     echo "${flags[*]} ${extra//[,;]/ }"
 }
@@ -44,6 +48,12 @@ etcdctl_auth_flags() {
 
 # ctl_at URL ARGUMENT...: runs quoratectl as root. The password stays out of the process list.
 ctl_at() (
+    # quoratectl sends no password to a plain URL while it has TLS flags. That is only wanted if a CA was given, and
+    # the URL leads to another machine.
+    local loopback='^http://(127\.[0-9.]+|localhost|\[::1\]):[0-9]+/?$'
+    if [[ $1 =~ $loopback || ($1 == http://* && -z ${ETCD_TRUSTED_CA_FILE:-}${ETCDCTL_CACERT:-}) ]]; then
+        unset ETCD_{CERT,TRUSTED_CA}_FILE ETCD_AUTO_TLS ETCDCTL_{CACERT,CERT,KEY}
+    fi
     read -r -a flags <<<"$(etcdctl_auth_norbac_flags)"
     flags+=("--endpoints=$1")
     # A variable that is meant for `docker exec` must not collide with a flag.

@@ -33,6 +33,7 @@ find_cluster() {
         endpoint=${listen%%://*}://$(host_of "$peer"):${listen##*:}
         if ! members=$(members_at "$endpoint" 2>&1); then
             [[ $members != *"authentication failed"* ]] || log "$endpoint rejects ETCD_ROOT_PASSWORD"
+            [[ $members != *certificate* ]] || log "cannot verify $endpoint; set ETCDCTL_CACERT to the members' CA: $members"
             continue
         fi
         # On a shared host, that port can belong to another cluster.

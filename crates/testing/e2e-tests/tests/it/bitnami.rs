@@ -1,6 +1,6 @@
 //! The scripts of the image `etcd-bitnami`, with the variables that Bitnami's chart sets. Each pod has a loopback address.
 
-use e2e_tests::{binary, server_binary};
+use e2e_tests::{Authority, Identity, binary, server_binary};
 use rustix::process::Signal;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -193,6 +193,36 @@ fn a_start_stops_at_variables_that_it_cannot_carry_out() {
         assert!(!container.0.exit_status().unwrap().success());
         assert!(entries(&release.path("volume-0/data")).is_empty());
     }
+}
+
+/// Fault: without a CA variable, the scripts log in to whoever answers.
+#[test]
+fn only_a_server_with_the_own_certificate_gets_the_password() {
+    let release = Release::new(1);
+    let (own, foreign) = (Authority::new(), Authority::new());
+    let [own, foreign] = [own.issue("member", 1), foreign.issue("member", 1)];
+    let secure = url(0, &release.client_port).replace("http:", "https:");
+    let plain = url(1, &release.client_port);
+    let both = format!("{secure},{plain}");
+    let mut container = release.start(
+        0,
+        &[
+            ("ETCD_LISTEN_CLIENT_URLS", &both),
+            ("ETCD_CERT_FILE", &own.certificate),
+            ("ETCD_KEY_FILE", &own.key),
+        ],
+    );
+    let is_healthy = |url: &str, identity: &Identity| {
+        let mut command = release.script(0, "healthcheck.sh");
+        command
+            .env("ETCD_ADVERTISE_CLIENT_URLS", url)
+            .env("ETCD_CERT_FILE", &identity.certificate)
+            .env("ETCD_KEY_FILE", &identity.key);
+        command.output().unwrap().status.success()
+    };
+    container.wait_until(|| is_healthy(&secure, &own));
+    assert!(is_healthy(&plain, &own));
+    assert!(!is_healthy(&secure, &foreign));
 }
 
 /// Fault: the client port in a configuration file opens before the password is set.
