@@ -119,6 +119,12 @@ impl Address {
         matches!(self.scheme, Scheme::Unix | Scheme::Unixs)
     }
 
+    /// Returns whether only this machine can connect to a listener with this URL.
+    pub(crate) fn is_local(&self) -> bool {
+        let is_loopback = |ip: IpAddr| ip.to_canonical().is_loopback();
+        self.is_unix() || self.host == "localhost" || self.host.parse().is_ok_and(is_loopback)
+    }
+
     /// Returns the path of the Unix socket. As in etcd, it consists of host and port, separated by the colon.
     pub fn unix_path(&self) -> &str {
         let path = self.text.split_once(':').map_or("", |(_, path)| path);

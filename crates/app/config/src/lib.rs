@@ -10,6 +10,7 @@ mod config_file;
 mod default_host;
 pub mod flag;
 mod ignored;
+mod protection;
 mod readings;
 #[cfg(test)]
 mod reference;

@@ -4,8 +4,8 @@
 //! otherwise the first one that is valid.
 
 use crate::config::Config;
-use crate::flag;
 use crate::settings::{Settings, SettingsError};
+use crate::{flag, protection};
 use std::path::PathBuf;
 
 /// Returns the configuration that `build` makes of the reading that counts.
@@ -41,6 +41,11 @@ fn directories(config: &Config) -> Option<[PathBuf; 2]> {
 fn without_respelled(settings: &Settings) -> Option<Settings> {
     let mut other = settings.clone();
     for (name, variable) in std::mem::take(&mut other.readings.respelled) {
+        // No reading may drop a protection.
+        if protection::is_asked(flag::find(name)?, settings.get(name)) {
+            other.readings.respelled.insert(name, variable);
+            continue;
+        }
         other.remove(name);
         other.unknown_environment.push(variable);
     }

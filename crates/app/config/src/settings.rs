@@ -31,7 +31,7 @@ pub struct Settings {
     pub unknown_environment: Vec<String>,
     /// Obsolete flags and keys that are set, as a message names them.
     pub ignored: Vec<String>,
-    /// Values without effect, which may have been meant for a directory, the membership or the backup.
+    /// Values without effect, which may have been meant for a protection, a directory, the membership or the backup.
     pub(crate) ignored_values: Vec<Ignored>,
     /// `audit.rules` of a file, if it has them.
     pub(crate) audit_rules: Option<Vec<RuleSettings>>,

@@ -5,7 +5,7 @@ use crate::config::Config;
 use crate::ignored::{Ignored, Source, check, spelling};
 use crate::sections::discover::DEFAULT_INITIAL_CLUSTER;
 use crate::settings::{Settings, SettingsError, flag_name};
-use crate::{default_host, flag, readings, value, volumes};
+use crate::{default_host, flag, protection, readings, value, volumes};
 use std::net::{IpAddr, SocketAddr};
 use support::UnsafeAllow;
 
@@ -71,6 +71,11 @@ pub fn load(
         let unknown = check::unknown_variable(name, value, &settings);
         settings.ignored_values.extend(unknown);
     }
+    let mut unsafe_allow = crate::config::unsafe_allow(&settings.values())?;
+    let allowed = variable(UnsafeAllow::VARIABLE).unwrap_or_default();
+    unsafe_allow.add_variable(allowed).map_err(SettingsError)?;
+    // Before the private socket replaces the listeners, so that an image stops before it has changed anything.
+    protection::run(&settings, &unsafe_allow, !file.is_empty())?;
     let mut config = readings::choose(settings.clone(), |mut settings| {
         advertise_default_host(&mut settings, default_host::find);
         if let Some((listen, path)) = flag::find("listen-client-urls").zip(variable(PRIVATE_SOCKET)) {
@@ -82,8 +87,7 @@ pub fn load(
     })?;
     config.keep_etcd_version =
         variable(KEEP_ETCD_VERSION) == Some("true") && !settings.is_set("keep-cluster-version");
-    let allowed = variable(UnsafeAllow::VARIABLE).unwrap_or_default();
-    config.unsafe_allow.add_variable(allowed).map_err(SettingsError)?;
+    config.unsafe_allow = unsafe_allow;
     config.finds_data = variable(FIND_DATA).and_then(value::boolean) == Some(true);
     if config.finds_data {
         volumes::relocate(&mut config);

@@ -116,6 +116,18 @@ impl Protocol {
         Ok(protocol)
     }
 
+    /// Returns whether every handshake that these settings allow is also allowed by `other`.
+    pub fn is_within(&self, other: &Protocol) -> bool {
+        let offered = |protocol: &Protocol| {
+            let (versions, provider) = (protocol.versions(), protocol.provider());
+            let suites = provider.cipher_suites.iter();
+            let enabled = suites.filter(|suite| versions.contains(&suite.version()));
+            Vec::from_iter(enabled.map(SupportedCipherSuite::suite))
+        };
+        let allowed = offered(other);
+        offered(self).iter().all(|suite| allowed.contains(suite))
+    }
+
     /// Logs the listed suites that are not offered.
     pub(crate) fn log_ignored_suites(&self) {
         if !self.ignored.is_empty() {

@@ -38,7 +38,7 @@ pub(crate) fn read(file: Option<&str>, engines: Engines) -> Result<Settings> {
             "give the member's --config-file, or set ETCD_DATA_DIR and its other ETCD_ variables",
         )
     };
-    let (flag, variables) = match file {
+    let (flag, mut variables) = match file {
         Some(file) if !file.is_empty() => {
             // The others come from the operator's shell, and would not change what the file says.
             variables.retain(|(name, _)| config::sources::locates_data(name));
@@ -47,6 +47,15 @@ pub(crate) fn read(file: Option<&str>, engines: Engines) -> Result<Settings> {
         None if variables.iter().any(names_data) => (None, variables),
         _ => return Err(missing()),
     };
+    // A tool listens on no URL, and can't see the flags with which the member was allowed to.
+    let plain = support::Unsafe::PlainListener.name();
+    match variables
+        .iter_mut()
+        .find(|(name, _)| name == support::UnsafeAllow::VARIABLE)
+    {
+        Some((_, names)) => *names += &format!(",{plain}"),
+        None => variables.push((support::UnsafeAllow::VARIABLE.to_owned(), plain.to_owned())),
+    }
     let Request::Run(config) = command_line::parse_with(flag, variables, engines).map_err(failed)? else {
         return Err(missing());
     };

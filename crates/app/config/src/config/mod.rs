@@ -328,7 +328,7 @@ impl Config {
             discovery_service: values.enable_discovery_service,
             console: values.enable_console,
             console_descriptors: value::path(&values.console_descriptors),
-            security: Security::of_member(&values, &mut warnings)?,
+            security: Security::new(&values)?,
             reuse_port: values.socket_reuse_port,
             unused_member_id: derived::unused_member_id(&values.unsafe_unused_member_id)?,
             unsafe_allow: unsafe_allow(&values)?,
@@ -363,7 +363,7 @@ fn progress_interval(values: &Values) -> Duration {
     or(values.watch_progress_notify_interval, Duration::from_secs(600)).max(Duration::from_millis(100))
 }
 
-fn unsafe_allow(values: &Values) -> Result<support::UnsafeAllow, SettingsError> {
+pub(crate) fn unsafe_allow(values: &Values) -> Result<support::UnsafeAllow, SettingsError> {
     let names = values.unsafe_allow.join(",").parse();
     names.map_err(|reason| SettingsError(format!("--unsafe-allow: {reason}")))
 }

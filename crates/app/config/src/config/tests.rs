@@ -101,7 +101,6 @@ fn settings_without_effect_cause_a_warning() {
         ("--enable-v2", "--enable-v2 is obsolete"),
         ("--max-txn-ops 010", "octal number, which is 8"),
         ("--metrics all", "neither basic nor extensive"),
-        ("--cert-file a", "KeyFile and CertFile must both be present"),
         (
             "--auto-compaction-mode revision --auto-compaction-retention 1h",
             "counts revisions",

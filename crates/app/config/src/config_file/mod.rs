@@ -64,28 +64,20 @@ pub fn parse(text: &str, engines: Engines) -> Result<Settings, SettingsError> {
         mut settings,
         mut unknown,
     } = reader;
-    unknown::judge_repeated(&settings).map_err(SettingsError)?;
     unknown.sort_by_key(|(_, entry)| entry.line);
     for (group, entry) in unknown {
-        let warning = unknown::judge(&group, entry, &settings).map_err(SettingsError)?;
-        settings.warnings.extend(warning);
-        settings
-            .ignored_values
-            .extend(unknown::ignored_values(&group, entry));
+        if let Some(message) = unknown::describe(&group, entry) {
+            unknown::record(&group, entry, &message, &mut settings).map_err(SettingsError)?;
+            settings.warnings.push(format!("{message} (it is ignored)"));
+        }
     }
     for document in documents.filter(|document| *document != Ok(Node::Null)) {
         let message = "only the first YAML document counts, and the text after `---` is ignored";
-        if let Ok(Node::Map(entries)) = &document
-            && let Some(entry) = (entries.iter()).find(|entry| unknown::loses_security("", entry, &settings))
-        {
-            let error = format!("{message}, but it has the security setting {:?}", entry.key);
-            return Err(SettingsError(entry.message(error)));
-        }
         if let Ok(Node::Map(entries)) = &document {
-            let values = entries
-                .iter()
-                .flat_map(|entry| unknown::ignored_values("", entry));
-            settings.ignored_values.extend(values);
+            for entry in entries {
+                let message = entry.message(format!("{message}, but it has the key {:?}", entry.key));
+                unknown::record("", entry, &message, &mut settings).map_err(SettingsError)?;
+            }
         }
         settings.warnings.push(message.to_owned());
     }
@@ -135,6 +127,8 @@ impl<'a> Reader<'a> {
             } else if let Some((_, key)) = STRUCTURED_KEYS.iter().find(|(key, _)| *key == path) {
                 self.read_structured(*key, &entry.value).map_err(invalid)?;
             } else if let Some(named) = obsolete::describe_key(&path) {
+                let values = unknown::obsolete_value(&path, entry, &named);
+                self.settings.ignored_values.extend(values);
                 self.settings.ignored.push(named);
             } else if is_group(&path) {
                 match &entry.value {
@@ -263,7 +257,7 @@ fn text_of(flag: &Flag, node: &Node) -> Result<String, String> {
 }
 
 /// Parses a boolean of YAML 1.1 or of a flag.
-fn boolean(text: &str) -> Option<bool> {
+pub(crate) fn boolean(text: &str) -> Option<bool> {
     match &*text.to_ascii_lowercase() {
         "y" | "yes" | "on" => Some(true),
         "n" | "no" | "off" => Some(false),

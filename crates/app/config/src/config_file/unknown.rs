@@ -1,14 +1,15 @@
-//! Keys that set nothing. etcd ignores them. Here they cause a warning, or an error if a security setting would be lost.
-//! The module `ignored` judges those for a directory, the membership or the backup, because that needs the disk.
+//! Keys that set nothing. etcd ignores them. Here they cause a warning, and the modules `protection` and `ignored` judge
+//! their values. Only a security setting whose meaning nobody can guess is an error at once.
 
 use super::yaml::{Entry, Node};
 use super::{STRUCTURED_KEYS, join, text_of};
 use crate::cli::suggest;
-use crate::flag::{self, FLAGS, Flag};
+use crate::flag::{self, FLAGS, obsolete};
 use crate::ignored::spelling::{resembled, words};
 use crate::ignored::{Ignored, Source};
 use crate::settings::Settings;
-use crate::value;
+
+const PEER_GROUP: &str = "peer-transport-security";
 
 /// Starts of the keys and groups that protect a member or its data.
 const SECURITY_KEYS: &[&str] = &[
@@ -50,11 +51,11 @@ const SECURITY_WORDS: &[&str] = &[
     "whitelist",
 ];
 
-/// Returns the warning about an unknown entry of a group, or the error. `settings` has all known keys of the file.
-pub fn judge(group: &str, entry: &Entry, settings: &Settings) -> Result<Option<String>, String> {
+/// Names an unknown entry of a group, and the key that was probably meant. `None` for a template.
+pub fn describe(group: &str, entry: &Entry) -> Option<String> {
     let meant = meant(group, &entry.key);
     if entry.is_template && meant.is_none() && group.is_empty() {
-        return Ok(None);
+        return None;
     }
     let hint = match (meant, flag::find(&entry.key)) {
         (_, Some(flag)) if flag.key.is_empty() => format!("; --{} works only as a flag", flag.name),
@@ -65,17 +66,42 @@ pub fn judge(group: &str, entry: &Entry, settings: &Settings) -> Result<Option<S
         }
     };
     let place = if group.is_empty() { "" } else { ": " };
-    let message = entry.message(format!("{group}{place}unknown key {:?}{hint}", entry.key));
-    match loses_security(group, entry, settings) {
-        false => Ok(Some(format!("{message} (it is ignored)"))),
-        true => Err(format!(
+    Some(entry.message(format!("{group}{place}unknown key {:?}{hint}", entry.key)))
+}
+
+/// Adds the values under an unknown entry to the ignored ones. `message` describes the entry.
+pub fn record(group: &str, entry: &Entry, message: &str, settings: &mut Settings) -> Result<(), String> {
+    let mut values = ignored_values(group, entry);
+    let Some(security) = security_values(group, entry) else {
+        return Err(format!(
             "{message} (it looks like a security setting, and the member would run without it; correct or remove it)"
-        )),
+        ));
+    };
+    for (flag, value) in security {
+        if values.iter().all(|known| known.flag != Some(flag)) {
+            values.push(Ignored {
+                flag: Some(flag),
+                value,
+                source: Source::Unknown(message.to_owned()),
+            });
+        }
     }
+    settings.ignored_values.extend(values);
+    Ok(())
+}
+
+/// Returns the value of an obsolete key whose successor is a security setting. `named` describes the key.
+pub fn obsolete_value(path: &str, entry: &Entry, named: &str) -> Option<Ignored> {
+    let flag = flag::find_key(obsolete::successor(path).filter(|key| is_security_key(key))?)?;
+    Some(Ignored {
+        flag: Some(flag.name),
+        value: text_of(flag, &entry.value).ok()?,
+        source: Source::Unknown(entry.message(format!("{named} is obsolete"))),
+    })
 }
 
 /// Returns the values under an unknown entry of a group. `group` can be unknown too.
-pub fn ignored_values(group: &str, entry: &Entry) -> Vec<Ignored> {
+fn ignored_values(group: &str, entry: &Entry) -> Vec<Ignored> {
     let path = join(group, &entry.key);
     if let Node::Map(entries) = &entry.value {
         let inner = entries.iter().filter(|_| !entry.is_template);
@@ -139,22 +165,6 @@ pub fn replaced_values(path: &str, value: &Node, by: &Entry) -> Vec<Ignored> {
     Vec::from_iter(ignored)
 }
 
-/// Fails if a repeated group has dropped a security setting. `settings` has all known keys of the file.
-pub fn judge_repeated(settings: &Settings) -> Result<(), String> {
-    for ignored in &settings.ignored_values {
-        if let (Source::Repeated(message), Some(flag)) = (&ignored.source, ignored.flag.and_then(flag::find))
-            && is_security_key(flag.key)
-            && !settings.is_set(flag.name)
-            && ignored.value != flag.default
-        {
-            return Err(format!(
-                "{message} (the member would run without this security setting; merge the two)"
-            ));
-        }
-    }
-    Ok(())
-}
-
 fn hint(group: &str, key: &str) -> String {
     match key.strip_prefix(group).and_then(|rest| rest.strip_prefix('.')) {
         Some(inside) => format!("; did you mean {inside:?}?"),
@@ -163,22 +173,52 @@ fn hint(group: &str, key: &str) -> String {
     }
 }
 
-/// Returns whether the member is less protected if it ignores this entry.
-pub fn loses_security(group: &str, entry: &Entry, settings: &Settings) -> bool {
-    let meant = meant(group, &entry.key);
+/// Returns the security flags that an unknown entry was meant to set, with their values. `None` if it has a security
+/// setting that resembles no flag.
+fn security_values(group: &str, entry: &Entry) -> Option<Vec<(&'static str, String)>> {
+    // Go's name for the group, which can only set the CRL.
+    let group = if group == "peertlsinfo" { PEER_GROUP } else { group };
+    // In its group, a flag's name is often written without `client-` or `peer-`.
+    let as_flag = || {
+        flag::find(&format!(
+            "{}-{}",
+            group.strip_suffix("-transport-security")?,
+            entry.key
+        ))
+    };
+    let meant = meant(group, &entry.key).or_else(|| as_flag().map(|flag| flag.key));
     let is_security = match meant {
         Some(key) => is_security_key(key),
-        None => is_security_key(group) || words(&entry.key).any(|word| SECURITY_WORDS.contains(&&*word)),
+        None => {
+            let has_word = |name| words(name).any(|word| SECURITY_WORDS.contains(&&*word));
+            is_security_key(group) || has_word(group) || has_word(&entry.key)
+        }
     };
     match (&entry.value, meant.and_then(flag::find_key)) {
         (Node::Map(entries), _) => {
-            // An unknown group with the word `tls` makes its unknown keys security settings.
-            let fallback = if is_security { SECURITY_KEYS[0] } else { "" };
-            let group = meant.unwrap_or(fallback);
-            entries.iter().any(|entry| loses_security(group, entry, settings))
+            let inner = match meant {
+                Some(key) => key,
+                None if is_security
+                    && (group == PEER_GROUP || words(&entry.key).any(|word| word == "peer")) =>
+                {
+                    PEER_GROUP
+                }
+                // An unknown group with the word `tls` makes its unknown keys security settings.
+                None if is_security => "security",
+                None => "",
+            };
+            let values = entries.iter().map(|entry| security_values(inner, entry));
+            Some(values.collect::<Option<Vec<_>>>()?.concat())
         }
-        (value, Some(flag)) => is_security && !is_empty(value) && !has_value(flag, value, settings),
-        (value, None) => is_security && !is_empty(value) && !is_false(value),
+        (value, _) if !is_security || is_empty(value) => Some(Vec::new()),
+        (value, Some(flag)) => Some(vec![(flag.name, text_of(flag, value).ok()?)]),
+        (value, None) if is_false(value) => Some(Vec::new()),
+        // No switch among the TLS settings can ask for more than certificates.
+        (Node::Scalar { text, .. }, None) if super::boolean(text).is_some() => {
+            let flag = flag::find_key(&join(group, "client-cert-auth"))?;
+            Some(vec![(flag.name, text.clone())])
+        }
+        (_, None) => None,
     }
 }
 
@@ -197,13 +237,6 @@ fn is_empty(value: &Node) -> bool {
 
 fn is_false(value: &Node) -> bool {
     matches!(value, Node::Scalar { text, .. } if super::boolean(text) == Some(false))
-}
-
-fn has_value(flag: &'static Flag, value: &Node, settings: &Settings) -> bool {
-    let current = settings.text(flag);
-    text_of(flag, value).is_ok_and(|text| {
-        text == current || value::boolean(&text).is_some_and(|given| value::boolean(current) == Some(given))
-    })
 }
 
 /// Returns all keys and groups.

@@ -42,9 +42,14 @@ pub fn find(name: &str) -> Option<Kind> {
     listed.map(|(_, kind)| *kind).or_else(ancient)
 }
 
+/// Returns the key that replaces an obsolete one.
+pub(crate) fn successor(key: &str) -> Option<&'static str> {
+    KEYS.iter().find(|(old, _)| *old == key).map(|(_, new)| *new)
+}
+
 /// Returns the obsolete key as a warning names it, or `None` for another key.
 pub fn describe_key(key: &str) -> Option<String> {
-    if let Some((_, successor)) = KEYS.iter().find(|(old, _)| *old == key) {
+    if let Some(successor) = successor(key) {
         return Some(format!("key {key:?} (replaced by {successor:?})"));
     }
     (IGNORED_KEYS.contains(&key) || find(key).is_some()).then(|| format!("key {key:?}"))

@@ -22,7 +22,12 @@ pub(crate) fn unknown_variable(variable: &str, value: &str, settings: &Settings)
     }
     let flag = resembled_by_variable(variable);
     // Beside the real setting, `ETCD_DATA_DIR2` means something else.
-    if flag.is_some_and(|flag| settings.is_set(flag.name)) {
+    let has_own_value = |flag: &Flag| match subject(flag.name) {
+        Some(_) => settings.is_set(flag.name),
+        // A template's `false` doesn't take back a protection.
+        None => !is_same(flag, settings.text(flag), flag.default),
+    };
+    if flag.is_some_and(has_own_value) {
         return None;
     }
     let meant = flag.map_or("data-dir", |flag| flag.name);
@@ -120,7 +125,7 @@ fn stakes(ignored: &Ignored, flag: Option<&Flag>, origin: Origin, config: &Confi
 }
 
 /// Says which setting has no effect, and how to correct that. The value is left out, because it may contain a secret.
-fn describe(ignored: &Ignored, flag: Option<&Flag>) -> String {
+pub(crate) fn describe(ignored: &Ignored, flag: Option<&Flag>) -> String {
     let key = flag.map_or("", |flag| flag.key);
     let overridden = |name: &str| {
         format!(

@@ -2,7 +2,8 @@
 //! configuration file overrides them.
 //!
 //! etcd ignores such a setting, and then serves an empty store or forms a cluster of its own. Here it stops the start,
-//! unless the disk shows that it does no harm. [`check`] gathers the facts, and [`rule`] decides.
+//! unless the disk shows that it does no harm. [`check`] gathers the facts, and [`rule`] decides. The module
+//! `protection` judges the ignored security settings.
 
 pub(crate) mod check;
 mod rule;

@@ -276,9 +276,10 @@ fn a_repeated_key_must_not_hide_a_setting() {
     let backups = "data-dir: @/data\nbackup:\n  destination: @/backup\nbackup:\n  retention: 720h";
     machine.refuses(backups, "", "the earlier \"backup.destination\" has no effect");
     machine.refuses("data-dir: @/data\ndata-dir: @/new", "", "is given twice");
-    let tls = "data-dir: @/data\nclient-transport-security: {auto-tls: true, client-cert-auth: true}\n\
+    let tls = "data-dir: @/data\nlisten-client-urls: https://127.0.0.1:1\n\
+               client-transport-security: {auto-tls: true, client-cert-auth: true}\n\
                client-transport-security: {auto-tls: true}";
-    machine.refuses(tls, "", "without this security setting");
+    machine.refuses(tls, "", "a security setting would be lost");
     machine.starts(&tls.replace("auth: true", "auth: false"), "");
     // Scripts append their values to a template.
     let appended = "name: a\ninitial-cluster-state: new\ndata-dir: @/template\n\

@@ -1,8 +1,7 @@
 //! TLS settings: certificate files of each listener, and checks for contradictions.
 
-use crate::address::Address;
 use crate::flag::Values;
-use crate::settings::{Settings, SettingsError};
+use crate::settings::SettingsError;
 use crate::value;
 use std::path::PathBuf;
 use tls::{AllowedNames, KeyPairPaths, Options, Protocol};
@@ -30,20 +29,20 @@ pub struct TlsEndpointConfig {
 }
 
 /// The flags for one [`TlsEndpointConfig`].
-struct EndpointFlags<'a> {
-    certificate: (&'a str, &'a str),
+pub(crate) struct EndpointFlags<'a> {
+    pub certificate: (&'a str, &'a str),
     client_certificate: (&'a str, &'a str),
-    trusted_ca: &'a str,
+    pub trusted_ca: &'a str,
     client_auth: bool,
-    crl: &'a str,
-    common_names: &'a [String],
-    hostnames: &'a [String],
-    auto: bool,
+    pub crl: &'a str,
+    pub common_names: &'a [String],
+    pub hostnames: &'a [String],
+    pub auto: bool,
     skip_san_verification: bool,
 }
 
 impl EndpointFlags<'_> {
-    fn client(values: &Values) -> EndpointFlags<'_> {
+    pub(crate) fn client(values: &Values) -> EndpointFlags<'_> {
         EndpointFlags {
             certificate: (&values.cert_file, &values.key_file),
             client_certificate: (&values.client_cert_file, &values.client_key_file),
@@ -57,7 +56,7 @@ impl EndpointFlags<'_> {
         }
     }
 
-    fn peer(values: &Values) -> EndpointFlags<'_> {
+    pub(crate) fn peer(values: &Values) -> EndpointFlags<'_> {
         EndpointFlags {
             certificate: (&values.peer_cert_file, &values.peer_key_file),
             client_certificate: (&values.peer_client_cert_file, &values.peer_client_key_file),
@@ -74,41 +73,7 @@ impl EndpointFlags<'_> {
 
 impl Security {
     /// Reads the flags. The errors are etcd's.
-    pub fn new(settings: &Settings) -> Result<Security, SettingsError> {
-        Security::read(&settings.values(), |_, error| Err(error))
-    }
-
-    /// Reads the flags. As in etcd, a contradiction is an error only if these connections use TLS.
-    pub(crate) fn of_member(values: &Values, warnings: &mut Vec<String>) -> Result<Security, SettingsError> {
-        let any_tls = |lists: &[&Vec<String>]| {
-            let mut urls = lists.iter().copied().flatten();
-            urls.any(|url| Address::parse(url).is_ok_and(|url| url.scheme.is_tls()))
-        };
-        let client_urls = [
-            &values.listen_client_urls,
-            &values.listen_client_http_urls,
-            &values.listen_metrics_urls,
-        ];
-        let clients_use_tls = any_tls(&client_urls);
-        // A certificate is also for outgoing connections.
-        let peers_use_tls = any_tls(&[&values.listen_peer_urls, &values.initial_advertise_peer_urls])
-            || !(values.peer_cert_file.is_empty() && values.peer_key_file.is_empty())
-            || !values.peer_trusted_ca_file.is_empty();
-        Security::read(values, |is_peer, error| {
-            let uses_tls = if is_peer { peers_use_tls } else { clients_use_tls };
-            if uses_tls {
-                return Err(error);
-            }
-            warnings.push(format!("ignoring TLS settings that no URL uses: {error}"));
-            Ok(TlsEndpointConfig::default())
-        })
-    }
-
-    /// Calls `recover` with an error in the settings for peers (`true`) or for clients.
-    fn read(
-        values: &Values,
-        mut recover: impl FnMut(bool, SettingsError) -> Result<TlsEndpointConfig, SettingsError>,
-    ) -> Result<Security, SettingsError> {
+    pub(crate) fn new(values: &Values) -> Result<Security, SettingsError> {
         let protocol = Protocol::new(
             &values.tls_min_version,
             &values.tls_max_version,
@@ -116,9 +81,8 @@ impl Security {
         )
         .map_err(|error| SettingsError(error.to_string()))?;
         Ok(Security {
-            peer: endpoint(&EndpointFlags::peer(values), &protocol).or_else(|error| recover(true, error))?,
-            client: endpoint(&EndpointFlags::client(values), &protocol)
-                .or_else(|error| recover(false, error))?,
+            peer: endpoint(&EndpointFlags::peer(values), &protocol)?,
+            client: endpoint(&EndpointFlags::client(values), &protocol)?,
             self_signed_years: match values.self_signed_cert_validity.try_into() {
                 Ok(0) | Err(_) => 1,
                 Ok(years) => years,
@@ -135,7 +99,7 @@ impl TlsEndpointConfig {
 
     /// Returns whether client certificates identify users.
     pub fn has_users(&self) -> bool {
-        self.tls.require_certificate && self.tls.certificate.is_some()
+        self.tls.require_certificate && self.has_certificate()
     }
 
     /// Formats the file settings as etcd does in its log.
@@ -203,10 +167,11 @@ fn endpoint(flags: &EndpointFlags, protocol: &Protocol) -> Result<TlsEndpointCon
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::settings::Settings;
 
     fn security(line: &str) -> Result<Security, String> {
         let (settings, _) = Settings::from_args(line.split_whitespace().map(str::to_owned)).unwrap();
-        Security::new(&settings).map_err(|error| error.0)
+        Security::new(&settings.values()).map_err(|error| error.0)
     }
 
     #[test]

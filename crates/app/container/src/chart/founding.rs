@@ -118,7 +118,9 @@ async fn run_privately(pod: &Pod, flags: &[String]) -> Result<(), String> {
         "--listen-peer-urls=http://127.0.0.1:2380".into(),
         "--listen-metrics-urls=http://127.0.0.1:2381".into(),
     ];
-    pod.start_server(&pod.server_flags(SCRATCH, &[flags, &private].concat()))?;
+    // The flags still have the release's certificates.
+    let allowed = Some(support::Unsafe::PlainListener);
+    pod.start_server(&pod.server_flags(SCRATCH, &[flags, &private].concat()), allowed)?;
     let prepare = async {
         match password {
             Some(password) => create_root(password).await,

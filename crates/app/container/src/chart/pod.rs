@@ -20,6 +20,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitCode, ExitStatus};
 use std::time::Duration;
 use storage_engines::Engines;
+use support::{Unsafe, UnsafeAllow};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -287,7 +288,7 @@ impl Pod {
         command_line::parse_with(flags.to_vec(), variables, self.engines)
     }
 
-    pub(super) fn start_server(&self, flags: &[String]) -> Result<(), String> {
+    pub(super) fn start_server(&self, flags: &[String], allowed: Option<Unsafe>) -> Result<(), String> {
         // That server would exit with 0, like one whose member was removed.
         if matches!(self.parse(flags), Ok(Request::Print(_))) {
             return Err("the settings ask for help or the version instead of a server".into());
@@ -297,12 +298,19 @@ impl Pod {
         if optional::<String>(CONVERT_STORE)?.is_none() {
             command.env(CONVERT_STORE, "true");
         }
+        if let Some(allowed) = allowed {
+            let names = optional::<String>(UnsafeAllow::VARIABLE)?.unwrap_or_default();
+            command.env(UnsafeAllow::VARIABLE, format!("{names},{}", allowed.name()));
+        }
         self.child.start(command.args(flags))
     }
 
     /// Runs the server until it exits.
     async fn serve(&self) -> Result<ExitStatus, String> {
-        self.start_server(&self.server_flags(DATA, &self.volume.contents()?.cluster_flags()))?;
+        self.start_server(
+            &self.server_flags(DATA, &self.volume.contents()?.cluster_flags()),
+            None,
+        )?;
         let finish = async {
             let mut progress = Progress::default();
             // A full volume must not stop a server that can still be read from.

@@ -23,7 +23,12 @@ pub fn check(config: &Config, report: &mut Report) {
     let any_tls = |urls: &[Address]| urls.iter().any(|url| url.scheme.is_tls());
     // The start reads only the files that a URL needs. It generates those of auto TLS.
     let mut server = |name: &str, options: &tls::Options, is_used: bool| {
-        if !is_used || options.certificate.is_none() {
+        if !is_used {
+            return None;
+        }
+        if options.certificate.is_none() {
+            let ca = tls::Client::new(options.clone()).context(format!("{name} TLS"));
+            report.require(ca);
             return None;
         }
         let server = report.require(tls::Server::new(options.clone()).context(format!("{name} TLS")))?;

@@ -188,24 +188,10 @@ impl BindAddresses {
     }
 }
 
-/// Returns the TLS acceptor for clients, or `None` if no URL uses TLS, whatever the flags say.
+/// Returns the TLS acceptor for clients, or `None` if no URL uses TLS.
 fn client_tls(config: &Config) -> anyhow::Result<Option<Arc<dyn Secure>>> {
     let endpoint = &config.security.client;
     let client = config.listen_client.iter().chain(&config.listen_client_http);
-    for address in client.clone().filter(|address| !address.scheme.is_tls()) {
-        if endpoint.has_certificate() {
-            warn!(
-                "client-url" = address.to_string(),
-                "scheme is http or unix while key and cert files are present; ignoring key and cert files"
-            );
-        }
-        if endpoint.tls.require_certificate {
-            warn!(
-                "client-url" = address.to_string(),
-                "scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL"
-            );
-        }
-    }
     let secure = client
         .clone()
         .chain(&config.listen_metrics)
@@ -222,24 +208,6 @@ fn client_tls(config: &Config) -> anyhow::Result<Option<Arc<dyn Secure>>> {
 
 fn peer_tls(config: &Config) -> anyhow::Result<tls::Options> {
     let endpoint = &config.security.peer;
-    for address in config
-        .listen_peer
-        .iter()
-        .filter(|address| !address.scheme.is_tls())
-    {
-        if endpoint.has_certificate() {
-            warn!(
-                "peer-url" = address.to_string(),
-                "scheme is HTTP while key and cert files are present; ignoring key and cert files"
-            );
-        }
-        if endpoint.tls.require_certificate {
-            warn!(
-                "peer-url" = address.to_string(),
-                "scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL"
-            );
-        }
-    }
     if endpoint.has_certificate() {
         log_start(endpoint, "starting with peer TLS");
     }
@@ -259,8 +227,7 @@ fn log_start(endpoint: &TlsEndpointConfig, message: &'static str) {
     );
 }
 
-/// Returns the TLS options with a generated certificate if auto TLS is enabled and no certificate is given. As in etcd,
-/// no CA is configured then: auto TLS provides encryption without authentication.
+/// Returns the TLS options with a generated certificate if auto TLS is enabled and no certificate is given.
 fn with_certificate(
     endpoint: &TlsEndpointConfig,
     name: &str,
@@ -274,9 +241,6 @@ fn with_certificate(
         warn!("ignoring {name} auto TLS since certs given");
         return Ok(endpoint.tls.clone());
     }
-    if endpoint.tls.requests_certificate() {
-        warn!("auto TLS has no CA certificate; {name} certificates will not be verified");
-    }
     #[expect(
         clippy::disallowed_methods,
         reason = "a certificate says from when on it is valid"
@@ -286,8 +250,10 @@ fn with_certificate(
     let made = tls::self_signed(&dir, hosts, config.security.self_signed_years, now)
         .with_context(|| format!("failed to get {name} self-signed certs"))?;
     Ok(tls::Options {
-        protocol: endpoint.tls.protocol.clone(),
-        ..made
+        certificate: made.certificate,
+        insecure_skip_verify: made.insecure_skip_verify,
+        // Unlike in etcd, clients are still checked against the CA, the allowed names and the CRL.
+        ..endpoint.tls.clone()
     })
 }
 
@@ -327,6 +293,7 @@ mod tests {
         ] {
             let flags = [
                 "--auto-tls",
+                "--unsafe-allow=plain-listener",
                 "--advertise-client-urls=http://a:1",
                 "--listen-client-urls",
                 urls,

@@ -357,6 +357,32 @@ async fn certificate_files_are_reloaded() {
     caller.refused("CertificateRevoked").await;
 }
 
+/// Catches a generated certificate that switches off the check of clients.
+#[tokio::test(flavor = "multi_thread")]
+async fn auto_tls_checks_clients_against_the_ca() {
+    let (authority, foreign) = (Authority::new(), Authority::new());
+    let setup = Setup::default()
+        .secure(true, false)
+        .flag("--auto-tls")
+        .flag(&format!("--trusted-ca-file={}", authority.file()))
+        .flag(&format!("--client-crl-file={}", authority.revoke(&[3])));
+    let cluster = setup.launch(1);
+    let caller = |identity: Option<Identity>| {
+        let mut flags = words(["--insecure-skip-tls-verify"]);
+        flags.extend(identity.iter().flat_map(Identity::flags));
+        let endpoints = cluster.endpoints().join(",");
+        CliClient { endpoints, flags }
+    };
+    caller(Some(authority.issue("ada", 2)))
+        .eventually_ok(&["put", "a", "1"])
+        .await;
+    caller(None).refused("CertificateRequired").await;
+    caller(Some(authority.issue("eve", 3)))
+        .refused("CertificateRevoked")
+        .await;
+    caller(Some(foreign.issue("ada", 2))).refused("alert").await;
+}
+
 #[prerequisites::needs("etcdctl")]
 #[tokio::test(flavor = "multi_thread")]
 async fn auto_tls_generates_certificates() {

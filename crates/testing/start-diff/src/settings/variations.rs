@@ -80,10 +80,10 @@ pub const VALUES: Table = &[
     ("auth-token=jwt,pub-key=missing,sign-method=RS256", Invalid),
     (
         "cert-file=missing|trusted-ca-file=missing|client-cert-auth=true",
-        Works,
+        SECURITY,
     ),
     ("peer-cert-file=missing|peer-key-file=missing", Invalid),
-    ("peer-cert-allowed-cn=a|peer-cert-allowed-hostname=b", Works),
+    ("peer-cert-allowed-cn=a|peer-cert-allowed-hostname=b", SECURITY),
     ("tls-min-version=TLS1.1", Invalid),
     ("election-timeout=20", Invalid),
     ("election-timeout=050", RELEASED),
@@ -275,7 +275,7 @@ pub const YAML: Table = &[
     ("grpc-keepalive-interval: 2h", CLEAR),
     ("host-whitelist: localhost,a.example", Works),
     (
-        "enable-v2: false\ndebug: false\nlog-package-levels:\nproxy: 'off'\nclient-transport-security: {ca-file: a}",
+        "enable-v2: false\ndebug: false\nlog-package-levels:\nproxy: 'off'\nclient-transport-security: {ca-file: }",
         Works,
     ),
     (
@@ -288,6 +288,7 @@ pub const YAML: Table = &[
     ),
     ("peer-transport-security: {peer-client-cert-auth: false}", Works),
     ("client-cert-auth: true", SECURITY),
+    ("client-transport-security: {ca-file: a}", SECURITY),
     ("peer-transport-security: {trusted-ca-flie: a}", SECURITY),
     ("storage: {backend: bbolt}", OWN),
     ("client-transport-security: true", Invalid),

@@ -79,6 +79,7 @@ fn working_settings_pass_without_a_warning() {
         "--peer-auto-tls",
         "--peer-cert-file=",
         "--peer-key-file=",
+        "--peer-trusted-ca-file=",
     ];
     let (passes, text) = check(&certificates::plain(), &[], &generated);
     assert!(passes && text.contains("has no data yet"), "{text}");
@@ -118,6 +119,11 @@ fn each_obstacle_is_named() {
             "has no database; check --data-dir",
         ),
         (&[], "--console-descriptors=missing", "--console-descriptors"),
+        (
+            &[],
+            "--listen-client-urls=http://{plain}",
+            "no client URL uses TLS",
+        ),
         (&[], "--pid=1", "takes no flags of a member"),
     ];
     for (files, flag, finding) in rows {

@@ -352,6 +352,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "net",
             "seeded-bugs",
             "storage-engines",
+            "support",
         ],
     ),
     ("logging", &["quoting", "support"]),
@@ -411,6 +412,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "logging",
             "member",
             "tls",
+            "support",
         ],
     ),
     // Runs a whole cluster in one thread, and therefore uses the parts of a member directly.
