@@ -112,6 +112,13 @@ fn parse(args: impl IntoIterator<Item = String>) -> Result<Option<Options>, Stri
         return Ok(None);
     };
     let values = Values::new(|name| given.get(name).map(String::as_str));
+    if !values.trusted_ca_file.is_empty() && (values.discovery_srv.is_empty() || values.insecure_discovery) {
+        return Err(
+            "--trusted-ca-file would have no effect, because it only verifies the members that --discovery-srv finds \
+             without --insecure-discovery; remove it. The gateway passes TLS through, so clients and members verify each other"
+                .to_owned(),
+        );
+    }
     Ok(Some(Options {
         listen: values.listen_addr,
         endpoints: values.endpoints,
@@ -148,6 +155,9 @@ async fn endpoints(options: &Options) -> Result<Vec<Record>, String> {
     };
     if !found.is_empty() {
         return Ok(found);
+    }
+    if options.search.trusted_ca.is_some() {
+        return Err("no discovered member has a certificate that --trusted-ca-file verifies".to_owned());
     }
     let given: Result<Vec<_>, _> = options
         .endpoints
@@ -275,6 +285,16 @@ mod tests {
         assert_eq!(options("start --help").unwrap(), None);
         assert!(options("stop").unwrap_err().contains("unknown command"));
         assert!(options("start --nonsense").unwrap_err().contains("unknown flag"));
+    }
+
+    /// Fault: the operator believes that the gateway checks certificates.
+    #[test]
+    fn a_ca_that_would_verify_nothing_is_an_error() {
+        for line in ["", "--discovery-srv=a --insecure-discovery"] {
+            let error = options(&format!("start --trusted-ca-file=ca {line}")).unwrap_err();
+            assert!(error.contains("would have no effect"), "{error}");
+        }
+        assert!(options("start --trusted-ca-file=ca --discovery-srv=a").is_ok());
     }
 
     #[test]

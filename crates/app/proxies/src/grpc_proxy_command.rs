@@ -1,6 +1,7 @@
 //! `quorate grpc-proxy start`: reads the flags, and starts the proxy of the crate `grpc-proxy`.
 
 mod flags;
+mod protection;
 
 use crate::gateway_command;
 use crate::gateway_command::Search;
@@ -16,6 +17,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
+use support::UnsafeAllow;
 use tls::{Certificate, KeyPairPaths, Protocol};
 use tokio::net::TcpListener;
 use tracing::{info, warn};
@@ -55,8 +57,12 @@ fn text(error: impl Display) -> String {
 async fn start(values: &Values) -> Result<(), String> {
     let registration = registration(values)?;
     let tls = listener_tls(values)?;
+    let mut cluster = cluster(values).await?;
+    let mut allowed = UnsafeAllow::default();
+    allowed.add_variable(&std::env::var(UnsafeAllow::VARIABLE).unwrap_or_default())?;
+    protection::enforce(values, &mut cluster, &allowed)?;
     let options = grpc_proxy::Options {
-        cluster: cluster(values).await?,
+        cluster,
         sync_interval: values.endpoints_auto_sync_interval,
         namespace: values.namespace.clone(),
         registration,
@@ -208,13 +214,8 @@ fn listener_tls(values: &Values) -> Result<Option<Arc<tls::Server>>, String> {
     let protocol = protocol.map_err(text)?;
     let certificate = pair(&values.cert_file, &values.key_file, "--cert-file and --key-file")?;
     let trusted_ca = value::path(&values.trusted_ca_file);
-    let mut options = match certificate.is_none() && trusted_ca.is_none() {
-        false => tls::Options {
-            certificate,
-            trusted_ca,
-            ..tls::Options::default()
-        },
-        true if values.auto_tls => {
+    let mut options = match certificate {
+        None if values.auto_tls => {
             let years = values.self_signed_cert_validity.try_into().unwrap_or(u32::MAX);
             if years == 0 {
                 return Err("--self-signed-cert-validity must be at least 1 year".to_owned());
@@ -225,8 +226,13 @@ fn listener_tls(values: &Values) -> Result<Option<Arc<tls::Server>>, String> {
             let host = host.trim_matches(['[', ']']).to_owned();
             tls::self_signed(&dir, &[host], years, now()).map_err(text)?
         }
-        true => return Ok(None),
+        None if trusted_ca.is_none() => return Ok(None),
+        certificate => tls::Options {
+            certificate,
+            ..tls::Options::default()
+        },
     };
+    options.trusted_ca = trusted_ca;
     options.crl = value::path(&values.client_crl_file);
     options.protocol = protocol;
     Ok(Some(Arc::new(tls::Server::new(options).map_err(text)?)))

@@ -167,7 +167,16 @@ pub async fn sync_endpoints(proxy: Arc<Proxy>, interval: Duration) {
             let members = response.members.into_iter();
             // A member without a name has not started yet.
             let ready = members.filter(|member| !member.name.is_empty() && !member.is_learner);
-            let endpoints: Vec<String> = ready.flat_map(|member| member.client_urls).collect();
+            let mut endpoints: Vec<String> = ready.flat_map(|member| member.client_urls).collect();
+            // A member may also advertise a plain URL, which must not replace the configured TLS.
+            let options = proxy.upstream.options();
+            if !options
+                .endpoints
+                .iter()
+                .any(|endpoint| options.lacks_tls(endpoint))
+            {
+                endpoints.retain(|endpoint| !options.lacks_tls(endpoint));
+            }
             let changed = proxy.upstream.set_endpoints(&endpoints);
             changed
                 .map(|changed| changed.then_some(endpoints))

@@ -1,0 +1,65 @@
+//! The TLS flags of the proxy are in force, or it doesn't start.
+
+use super::flags::Values;
+use support::{Unsafe, UnsafeAllow};
+
+/// Removes the endpoints that lack the TLS that the flags ask for. Fails if none is left, or if clients are not checked.
+pub(super) fn enforce(
+    values: &Values,
+    cluster: &mut client::Options,
+    allowed: &UnsafeAllow,
+) -> Result<(), String> {
+    if allowed.allows(Unsafe::PlainListener) {
+        return Ok(());
+    }
+    let way_out = format!("{}={}", UnsafeAllow::VARIABLE, Unsafe::PlainListener.name());
+    if !values.client_crl_file.is_empty() && values.trusted_ca_file.is_empty() {
+        return Err(format!(
+            "--client-crl-file would have no effect, because clients need no certificate; set --trusted-ca-file, or \
+             remove the flag. To start anyway, set {way_out}"
+        ));
+    }
+    // The passwords and tokens of all clients take this way.
+    let (plain, secure): (Vec<_>, Vec<_>) =
+        (cluster.endpoints.iter().cloned()).partition(|endpoint| cluster.lacks_tls(endpoint));
+    if secure.is_empty() {
+        return Err(format!(
+            "the passwords of clients would be sent to {} in plain text, although TLS to the cluster is configured; use \
+             https in --endpoints, or remove --cacert, --cert and --insecure-skip-tls-verify. To start anyway, set {way_out}",
+            plain.join(", ")
+        ));
+    }
+    if !plain.is_empty() {
+        tracing::warn!(endpoints = ?plain, "not using endpoints without TLS");
+    }
+    cluster.endpoints = secure;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn endpoints(line: &str, allowed: &str) -> Result<Vec<String>, String> {
+        let args = format!("start {line}");
+        let values = super::super::flags::parse(args.split_whitespace().map(str::to_owned))?.unwrap();
+        let mut cluster = super::super::cluster(&values).await?;
+        enforce(&values, &mut cluster, &allowed.parse()?).map(|()| cluster.endpoints)
+    }
+
+    /// Fault: the proxy starts, and ignores a CA or a revocation list.
+    #[tokio::test]
+    async fn a_tls_flag_without_effect_stops_the_proxy() {
+        for (line, cause) in [
+            ("--cacert=ca --endpoints=http://a:1", "in plain text"),
+            ("--auto-tls --client-crl-file=crl", "set --trusted-ca-file"),
+        ] {
+            assert!(endpoints(line, "").await.unwrap_err().contains(cause), "{line}");
+            assert!(endpoints(line, "plain-listener").await.is_ok(), "{line}");
+        }
+        let mixed = "--endpoints=http://a:1,https://a:2,a:3";
+        assert_eq!(endpoints(mixed, "").await.unwrap().len(), 3);
+        let secure = endpoints(&format!("{mixed} --cacert=ca"), "").await;
+        assert_eq!(secure.unwrap(), ["https://a:2", "a:3"]);
+    }
+}
