@@ -202,9 +202,10 @@ pub const ARGUMENTS: Table = &[
 
 /// Variables beside the flags.
 pub const VARIABLES: Table = &[
+    ("ETCD_CA_FILE=a", SECURITY),
     ("ETCD_max_txn_ops=7|ETCD_MAX-TXN-OPS=8|etcd_MAX_TXN_OPS=9", Works),
     (
-        "ETCD_PORT=tcp://127.0.0.1:1|ETCD_VERSION=3.5|ETCD_CA_FILE=a|ETCD_CONFIG=a|ETCD_CONFIG_FILE=",
+        "ETCD_PORT=tcp://127.0.0.1:1|ETCD_VERSION=3.5|ETCD_CERT_DIR=a|ETCD_CONFIG=a|ETCD_CONFIG_FILE=",
         Works,
     ),
     ("ETCD_ENABLE_V2=true|ETCD_PROXY=off|ETCD_DEBUG=false", Works),
