@@ -42,7 +42,7 @@
 //!
 //! ```text
 //! kind          keys   permission  recheck    memory    quota     audit  effect  namespace
-//! Subscription  Queue  Keys        Responses  Streamed  Requests  Read   None    FullNames
+//! Subscription  Queue  Keys        Responses  Streamed  Requests  Read   None    Prefixed
 //! ```
 //!
 //! 1. `Requests`: the call counts for its client's requests per second.

@@ -5,7 +5,7 @@ use crate::call::metrics::counted;
 use crate::call::unary::{self, Call, serve_decoded};
 use crate::keep_alives;
 use crate::proxy::Proxy;
-use crate::services::{kv, leases, members};
+use crate::services::{kv, leases, members, queues};
 use crate::upstream::Lane;
 use api::methods::{Cache, Kind, Namespace, Rpc};
 use http::{Request, Response};
@@ -45,13 +45,22 @@ async fn route(proxy: Arc<Proxy>, method: Rpc, request: Request<Body>) -> Respon
         Rpc::MemberList => serve_decoded(proxy, method, request, members::list).await,
         _ if proxy.namespace.is_empty() => forward(proxy, method, request).await,
         Rpc::LeaseTimeToLive => serve_decoded(proxy, method, request, leases::time_to_live).await,
+        Rpc::LeaseRevoke => serve_decoded(proxy, method, request, leases::revoke).await,
+        Rpc::Lock => serve_decoded(proxy, method, request, queues::lock).await,
+        Rpc::Unlock => serve_decoded(proxy, method, request, queues::unlock).await,
+        Rpc::Campaign => serve_decoded(proxy, method, request, queues::campaign).await,
+        Rpc::Proclaim => serve_decoded(proxy, method, request, queues::proclaim).await,
+        Rpc::Leader => serve_decoded(proxy, method, request, queues::leader).await,
+        Rpc::Resign => serve_decoded(proxy, method, request, queues::resign).await,
+        Rpc::Observe => respond(queues::observe(&proxy, request).await),
         _ => match method.rules().namespace {
             Namespace::NoKeys | Namespace::FullNames => forward(proxy, method, request).await,
             // A method that needs the prefix and has no handler above must not pass without it.
             Namespace::Prefixed | Namespace::Refused => {
                 let name = method.name();
                 Status::unimplemented(format!(
-                    "{name} is not supported by the gRPC proxy with a namespace"
+                    "{name} is not supported by the gRPC proxy with a namespace, because it could reach keys \
+                     outside it; send it to a member"
                 ))
                 .into_http()
             }
@@ -115,15 +124,24 @@ mod tests {
             match rules.namespace {
                 Namespace::Prefixed => assert!(!is_refused(&method.path()).await, "{method:?}"),
                 Namespace::Refused => assert!(is_refused(&method.path()).await, "{method:?}"),
-                // A lease belongs to no namespace, as in etcd's proxy.
-                Namespace::NoKeys if *method == Rpc::LeaseRevoke => {}
-                Namespace::NoKeys => assert_eq!(rules.keys, api::methods::Keys::None, "{method:?}"),
-                // As in etcd's proxy. Proxies of different versions must agree on the keys of a lock.
+                Namespace::NoKeys => {
+                    assert_eq!(rules.keys, api::methods::Keys::None, "{method:?}");
+                    // These services act on the store, even where a request names no key.
+                    let may_use_store = matches!(method.service(), RpcService::Kv | RpcService::Maintenance);
+                    let harmless = [
+                        Rpc::Alarm,
+                        Rpc::Status,
+                        Rpc::Defragment,
+                        Rpc::MoveLeader,
+                        Rpc::Downgrade,
+                    ];
+                    assert!(!may_use_store || harmless.contains(method), "{method:?}");
+                }
                 Namespace::FullNames => assert!(
                     matches!(
-                        method.service(),
-                        RpcService::Auth | RpcService::Lock | RpcService::Election
-                    ) || *method == Rpc::Snapshot,
+                        method,
+                        Rpc::RoleGet | Rpc::RoleGrantPermission | Rpc::RoleRevokePermission
+                    ),
                     "{method:?}"
                 ),
             }

@@ -138,11 +138,12 @@ pub enum Effect {
 pub enum Namespace {
     /// Forwarded: its messages contain no keys.
     NoKeys,
-    /// The proxy adds its prefix to the keys of requests, and removes it from those of responses.
+    /// The proxy adds its prefix to the keys of requests, and removes it from those of responses. A call that
+    /// reaches keys through a lease is confined to those with the prefix.
     Prefixed,
-    /// Forwarded with full names of keys, as by etcd's proxy: locks, elections, permissions and snapshots.
+    /// Forwarded with the full names of ranges: the permissions of roles, which belong to the whole cluster.
     FullNames,
-    /// Rejected, because its responses would show keys outside the namespace.
+    /// Rejected, because it would show or change keys outside the namespace, or their history.
     Refused,
 }
 

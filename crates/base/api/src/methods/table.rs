@@ -104,7 +104,7 @@ methods! {
         Put "Put"                                   Unary        Request Keys       Never     Collected Space    Write       Atomic Prefixed  Keys    Always  Refused  ["kv/put"],
         Txn "Txn"                                   Unary        Request Keys       Never     Collected Space    Write       Atomic Prefixed  Keys    Request Refused  ["kv/txn"],
         DeleteRange "DeleteRange"                   Unary        Request Keys       Never     Collected Requests Write       Atomic Prefixed  Keys    Always  Refused  ["kv/deleterange"],
-        Compact "Compact"                           Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Cleared Always  Refused  ["kv/compaction"],
+        Compact "Compact"                           Unary        None    Root       Never     Encoded   Requests Maintenance Atomic Refused   Cleared Always  Refused  ["kv/compaction"],
         RangeStream "RangeStream"                   ServerStream Request Keys       Responses Streamed  Requests Read        None   Refused   Kept    Request Refused  [],
     }
     Watch "etcdserverpb.Watch" {
@@ -115,7 +115,7 @@ methods! {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
         LeaseKeepAlive "LeaseKeepAlive"             BidiStream   None    User       Steps     Own       Bytes    Write       Steps  NoKeys    Kept    Leader  Refused  ["lease/keepalive"],
         LeaseGrant "LeaseGrant"                     Unary        None    User       Never     Encoded   Requests Write       Atomic NoKeys    Kept    Always  Refused  ["lease/grant"],
-        LeaseRevoke "LeaseRevoke"                   Unary        Any     User       Never     Encoded   Requests Write       Atomic NoKeys    Cleared Always  Refused  ["lease/revoke", "kv/lease/revoke"],
+        LeaseRevoke "LeaseRevoke"                   Unary        Any     User       Never     Encoded   Requests Write       Atomic Prefixed  Cleared Always  Refused  ["lease/revoke", "kv/lease/revoke"],
         LeaseTimeToLive "LeaseTimeToLive"           Unary        None    User       Never     Encoded   Requests Read        None   Prefixed  Kept    Always  Refused  ["lease/timetolive", "kv/lease/timetolive"],
         LeaseLeases "LeaseLeases"                   Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Refused  ["lease/leases", "kv/lease/leases"],
     }
@@ -132,9 +132,9 @@ methods! {
         Alarm "Alarm"                               Unary        None    User       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["maintenance/alarm"],
         Status "Status"                             Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Served   ["maintenance/status"],
         Defragment "Defragment"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    None    Refused  ["maintenance/defragment"],
-        Hash "Hash"                                 Unary        None    Root       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Refused  ["maintenance/hash"],
-        HashKv "HashKV"                             Unary        None    Root       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Refused  ["maintenance/hashkv"],
-        Snapshot "Snapshot"                         ServerStream Any     Root       Responses Own       Requests Maintenance None   FullNames Kept    None    Served   ["maintenance/snapshot"],
+        Hash "Hash"                                 Unary        None    Root       Never     Encoded   Requests Read        None   Refused   Kept    None    Refused  ["maintenance/hash"],
+        HashKv "HashKV"                             Unary        None    Root       Never     Encoded   Requests Read        None   Refused   Kept    None    Refused  ["maintenance/hashkv"],
+        Snapshot "Snapshot"                         ServerStream Any     Root       Responses Own       Requests Maintenance None   Refused   Kept    None    Served   ["maintenance/snapshot"],
         MoveLeader "MoveLeader"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    None    Refused  ["maintenance/transfer-leadership"],
         Downgrade "Downgrade"                       Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["maintenance/downgrade"],
     }
@@ -160,16 +160,16 @@ methods! {
     }
     Lock "v3lockpb.Lock" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        Lock "Lock"                                 Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  FullNames Cleared Always  Refused  ["lock/lock"],
-        Unlock "Unlock"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic FullNames Cleared Always  Refused  ["lock/unlock"],
+        Lock "Lock"                                 Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  Prefixed  Cleared Always  Refused  ["lock/lock"],
+        Unlock "Unlock"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic Prefixed  Cleared Always  Refused  ["lock/unlock"],
     }
     Election "v3electionpb.Election" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        Campaign "Campaign"                         Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  FullNames Cleared Always  Refused  ["election/campaign"],
-        Proclaim "Proclaim"                         Unary        Request Keys       Steps     Encoded   Space    Write       Steps  FullNames Cleared Always  Refused  ["election/proclaim"],
-        Leader "Leader"                             Unary        Queue   Keys       Never     Encoded   Requests Read        None   FullNames Kept    Always  Refused  ["election/leader"],
-        Observe "Observe"                           Subscription Queue   Keys       Responses Streamed  Requests Read        None   FullNames Kept    Always  Refused  ["election/observe"],
-        Resign "Resign"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic FullNames Cleared Always  Refused  ["election/resign"],
+        Campaign "Campaign"                         Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  Prefixed  Cleared Always  Refused  ["election/campaign"],
+        Proclaim "Proclaim"                         Unary        Request Keys       Steps     Encoded   Space    Write       Steps  Prefixed  Cleared Always  Refused  ["election/proclaim"],
+        Leader "Leader"                             Unary        Queue   Keys       Never     Encoded   Requests Read        None   Prefixed  Kept    Always  Refused  ["election/leader"],
+        Observe "Observe"                           Subscription Queue   Keys       Responses Streamed  Requests Read        None   Prefixed  Kept    Always  Refused  ["election/observe"],
+        Resign "Resign"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic Prefixed  Cleared Always  Refused  ["election/resign"],
     }
     Console "quorate.console.v1.Console" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON

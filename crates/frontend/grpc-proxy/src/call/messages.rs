@@ -1,10 +1,11 @@
-//! Bodies of gRPC calls with one message.
+//! The messages in the bodies of gRPC calls.
 
 use bytes::{BufMut, Bytes};
+use futures::{StreamExt, TryStreamExt};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Response};
 use http_body::Frame;
-use http_body_util::{BodyExt, StreamBody};
+use http_body_util::{BodyExt, BodyStream, StreamBody};
 use prost::Message;
 use tonic::Status;
 use tonic::body::Body;
@@ -47,6 +48,33 @@ pub async fn receive(
     })
 }
 
+/// Changes each message of a member's stream. Keeps only the bytes of a message that is not complete yet.
+pub(crate) fn map<T: Message + Default>(body: Body, change: impl Fn(T) -> T + Send + 'static) -> Body {
+    let mut partial = Vec::new();
+    let mut convert = move |data: Bytes| -> Result<Bytes, Status> {
+        partial.extend_from_slice(&data);
+        let (mut rest, mut output) = (&partial[..], Vec::new());
+        while let Some([_, len @ ..]) = rest.first_chunk::<PREFIX_LEN>()
+            && let Some((message, after)) =
+                rest.split_at_checked(PREFIX_LEN + u32::from_be_bytes(*len) as usize)
+        {
+            output.extend_from_slice(&encode(&change(decode(&Bytes::copy_from_slice(message))?)));
+            rest = after;
+        }
+        if rest.len() < partial.len() {
+            partial = rest.to_vec();
+        }
+        Ok(output.into())
+    };
+    let frames = BodyStream::new(body).map(move |frame| match frame?.into_data() {
+        Ok(data) => convert(data).map(Frame::data),
+        Err(trailers) => Ok(trailers),
+    });
+    let has_content =
+        |frame: &Frame<Bytes>| std::future::ready(!frame.data_ref().is_some_and(Bytes::is_empty));
+    Body::new(StreamBody::new(frames.try_filter(has_content)))
+}
+
 /// Encodes a message with its prefix.
 pub fn encode(message: &impl Message) -> Bytes {
     let len = message.encoded_len();
@@ -81,4 +109,24 @@ pub fn response_with(body: Body) -> Response<Body> {
     let content_type = HeaderValue::from_static("application/grpc");
     response.headers_mut().insert(CONTENT_TYPE, content_type);
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: a message that spans frames, or shares one, is lost or passes unchanged.
+    #[tokio::test]
+    async fn every_message_is_changed_wherever_the_frames_end() {
+        let stream = |texts: [&str; 3]| texts.map(|text| encode(&text.to_owned())).concat();
+        let input = stream(["first", "", "third"]);
+        for size in 1..=input.len() {
+            let frames = input
+                .chunks(size)
+                .map(|data| Ok::<_, Status>(Frame::data(Bytes::copy_from_slice(data))));
+            let body = Body::new(StreamBody::new(futures::stream::iter(Vec::from_iter(frames))));
+            let output = map(body, |text: String| text + "!").collect().await.unwrap();
+            assert_eq!(output.to_bytes(), stream(["first!", "!", "third!"]), "{size}");
+        }
+    }
 }

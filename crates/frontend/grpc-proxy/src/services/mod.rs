@@ -3,3 +3,4 @@
 pub mod kv;
 pub mod leases;
 pub mod members;
+pub(crate) mod queues;

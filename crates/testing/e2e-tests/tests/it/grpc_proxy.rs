@@ -4,7 +4,9 @@ use anyhow::{Context, ensure};
 use e2e_tests::{
     Authority, Cluster, Setup, WatcherConfig, Watchers, Writer, binary, eventually, get, server_binary,
 };
-use etcd_client::{Client, ConnectOptions, GetOptions, LockOptions, Permission, PutOptions};
+use etcd_client::{
+    Client, ConnectOptions, GetOptions, LockOptions, Permission, ProclaimOptions, PutOptions, ResignOptions,
+};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -191,6 +193,95 @@ async fn a_namespace_hides_its_prefix() {
         .unwrap();
     inside.lease_revoke(lease).await.unwrap();
     assert_eq!(inside.get("key", None).await.unwrap().count(), 0);
+}
+
+/// Fault: two clients of one proxy hold the same lock, or an election shows or changes a key of another namespace.
+#[tokio::test(flavor = "multi_thread")]
+async fn locks_and_elections_are_in_the_namespace() {
+    let cluster = Cluster::start(1).await;
+    let proxy = Proxy::start(&cluster.endpoints(), &["--namespace=team/"]).await;
+    let (mut inside, mut outside) = (proxy.client().await, cluster.client().await);
+    let foreign = outside.lease_grant(600, None).await.unwrap().id();
+    let rival = outside.campaign("vote", "secret", foreign).await.unwrap();
+    let rival = rival.leader().unwrap().clone();
+    let lease = inside.lease_grant(600, None).await.unwrap().id();
+
+    let lock = inside
+        .lock("lock", Some(LockOptions::new().with_lease(lease)))
+        .await
+        .unwrap();
+    let key = format!("lock/{lease:x}");
+    assert_eq!(lock.key(), key.as_bytes());
+    assert_eq!(outside.get(format!("team/{key}"), None).await.unwrap().count(), 1);
+    inside.unlock(lock.key()).await.unwrap();
+    assert_eq!(inside.get(key, None).await.unwrap().count(), 0);
+
+    let error = inside.leader("vote").await.unwrap_err().to_string();
+    assert!(error.contains("no leader"), "{error}");
+    let won = inside.campaign("vote", "first", lease).await.unwrap();
+    let (own, key) = (won.leader().unwrap(), format!("vote/{lease:x}"));
+    assert_eq!((own.name(), own.key()), (&b"vote"[..], key.as_bytes()));
+    let mut leaders = inside.observe("vote").await.unwrap();
+    let large = "x".repeat(1 << 20);
+    for (value, next) in [("first", &large[..]), (&large, "last")] {
+        let observed = leaders.message().await.unwrap().unwrap();
+        for response in [observed, inside.leader("vote").await.unwrap()] {
+            let kv = response.kv().unwrap();
+            assert!(kv.key() == key.as_bytes() && kv.value() == value.as_bytes());
+        }
+        let options = ProclaimOptions::new().with_leader(own.clone());
+        inside.proclaim(next, Some(options)).await.unwrap();
+    }
+    inside
+        .resign(Some(ResignOptions::new().with_leader(own.clone())))
+        .await
+        .unwrap();
+    assert_eq!(inside.get(key, None).await.unwrap().count(), 0);
+
+    let options = ProclaimOptions::new().with_leader(rival.clone());
+    inside.proclaim("changed", Some(options)).await.unwrap_err();
+    inside.unlock(rival.key()).await.unwrap();
+    inside
+        .resign(Some(ResignOptions::new().with_leader(rival)))
+        .await
+        .unwrap();
+    let leader = outside.leader("vote").await.unwrap();
+    assert_eq!(leader.kv().unwrap().value(), b"secret");
+}
+
+/// Fault: a call that names no key deletes or reveals the keys of other namespaces, or their history.
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_without_keys_do_not_leave_the_namespace() {
+    let cluster = Cluster::start(1).await;
+    let proxy = Proxy::start(&cluster.endpoints(), &["--namespace=team/"]).await;
+    let (mut inside, mut outside) = (proxy.client().await, cluster.client().await);
+    let lease = outside.lease_grant(600, None).await.unwrap().id();
+    let with_lease = Some(PutOptions::new().with_lease(lease));
+    outside.put("other", "old", with_lease.clone()).await.unwrap();
+    outside.put("other", "new", with_lease.clone()).await.unwrap();
+    inside.put("own", "value", with_lease).await.unwrap();
+
+    let with_keys = etcd_client::LeaseTimeToLiveOptions::new().with_keys();
+    let listed = inside.lease_time_to_live(lease, Some(with_keys)).await.unwrap();
+    assert_eq!(listed.keys(), [b"own"]);
+    for error in [
+        inside.lease_revoke(lease).await.err(),
+        inside.compact(4, None).await.err(),
+        inside.hash().await.err(),
+        inside.hash_kv(0).await.err(),
+        inside.snapshot().await.err(),
+    ] {
+        let error = error.unwrap().to_string();
+        assert!(error.contains("namespace"), "{error}");
+    }
+    assert_eq!(outside.get("other", None).await.unwrap().count(), 1);
+    let old = outside
+        .get("other", Some(GetOptions::new().with_revision(2)))
+        .await
+        .unwrap();
+    assert_eq!(old.kvs()[0].value(), b"old");
+    let error = inside.lease_revoke(lease + 1).await.unwrap_err().to_string();
+    assert!(error.contains("lease not found"), "{error}");
 }
 
 /// Fault: a serializable read through the proxy returns a value from before a finished write through the same proxy.
