@@ -1,7 +1,7 @@
 """Tests the Helm chart with real pods, while a client writes through its Service. Needs helm and kubectl.
 
-Each storage engine gets a new namespace, which is deleted unless a step fails. An engine takes about 25 minutes, and eleven
-volumes of the default storage class. No step may lose an acknowledged write, and no planned step may interrupt the writes.
+Each storage engine gets a new namespace, which is deleted unless a step fails. An engine takes about 35 minutes, and
+fourteen volumes of the default storage class. No step may lose an acknowledged write, and no planned step may interrupt the writes.
 """
 
 import argparse
@@ -77,7 +77,6 @@ class Release:
         self.namespace = f"quorate-test-{engine}-{secrets.token_hex(3)}"
         self.values: dict[str, Any] = {
             "replicaCount": 3,
-            "auth": {"enabled": True, "rootPassword": secrets.token_hex(12)},
             "settings": {"storage-backend": engine, "bcrypt-cost": 4},
             "resources": {"requests": {"cpu": "80m", "memory": "256Mi"}},
             "persistence": {"size": "1Gi"},
@@ -97,14 +96,40 @@ class Release:
     def inside(self, number: int, *command: str) -> str:
         return self.kubectl("exec", f"{SET}-{number}", "--", *command)
 
-    def apply(self, *flags: str, is_chart_old: bool = False, is_image_old: bool = False) -> None:
-        """Installs or upgrades the release with the current values."""
+    def with_values(self, command: list[str], *flags: str, is_chart_old: bool = False, is_image_old: bool = False) -> str:
         chart = self.options.old_chart if is_chart_old else CHART
         image = self.options.old_image if is_image_old else self.options.image
         repository, _, tag = image.rpartition(":")
         values = json.dumps({**self.values, "image": {"repository": repository, "tag": tag}})
         files = [f"--values={file}" for file in ["-", *self.options.values]]
-        self.helm("upgrade", "--install", "kv", chart, *files, *flags, text=values)
+        return self.helm(*command, "kv", chart, *files, *flags, text=values)
+
+    def apply(self, *flags: str, is_chart_old: bool = False, is_image_old: bool = False) -> None:
+        """Installs or upgrades the release with the current values."""
+        self.with_values(["upgrade", "--install"], *flags, is_chart_old=is_chart_old, is_image_old=is_image_old)
+
+    def sync(self, *flags: str, is_old: bool = False) -> None:
+        """Does what Argo CD does: renders the chart without the cluster, runs the hook, and applies the rest."""
+        render = ["template", "--kube-version=1.33.0", "--set=scaleDown.enabled=false", "--skip-tests"]
+        if not is_old:
+            hook = self.with_values(render, *flags, "--show-only=templates/secrets.yaml")
+            self.kubectl("delete", "--ignore-not-found", "--cascade=foreground", "-f-", text=hook)
+            self.kubectl("apply", "-f-", text=hook)
+            job = ["get", "job", f"{SET}-secrets", "-o=jsonpath={.status.conditions[*].type}"]
+            wait_for("the hook", lambda: re.search("Complete|Failed", self.kubectl(*job)))
+            check("Complete" in self.kubectl(*job), self.kubectl("logs", f"job/{SET}-secrets"))
+        rest = self.with_values(render, *flags, "--no-hooks", is_chart_old=is_old, is_image_old=is_old)
+        self.kubectl("apply", "-f-", text=rest)
+
+    def secret_data(self) -> str:
+        return self.kubectl("get", "secret", f"{SET}-auth", f"{SET}-peer-tls", "--ignore-not-found", "-o=jsonpath={..data}")
+
+    def is_open(self) -> bool:
+        anonymous = "unset ETCDCTL_USER ETCDCTL_PASSWORD; quoratectl get any 2>&1 || true"
+        return "user name is empty" not in self.inside(0, "bash", "-c", anonymous)
+
+    def peer_schemes(self) -> set[str]:
+        return set(re.findall(r"(\w+)://\S+:2380", self.inside(0, "quoratectl", "member", "list")))
 
     def start_pod(self, name: str, script: str, claim: str = "") -> None:
         """Runs a script with the image, user and password of the members."""
@@ -181,6 +206,15 @@ class Release:
             self.disruptive_steps.append(name)
 
 
+def check_refusal(change: Callable[[], None], advice: str) -> None:
+    try:
+        change()
+    except Failure as failure:
+        check(advice in str(failure), f"the refusal lacks its advice: {failure}")
+    else:
+        raise Failure("the change was not refused")
+
+
 def upgrade(release: Release) -> None:
     # The pods of 0.3 close their port while the Service still uses it.
     with release.step("upgrade from the earlier release", refusals_max=float("inf")):
@@ -189,6 +223,14 @@ def upgrade(release: Release) -> None:
         release.helm("rollback", "kv")
     with release.step("upgrade again, with --reuse-values", refusals_max=float("inf")):
         release.apply("--reuse-values")
+
+
+def render_again(release: Release) -> None:
+    before = release.secret_data()
+    with release.step("apply the output of helm template"):
+        release.sync()
+    check(release.secret_data().startswith(before), "the Secrets have changed")
+    check_refusal(lambda: release.sync("--set=auth.enabled=null,auth.allowAnonymous=true"), "would lose")
 
 
 def pin_image(release: Release) -> None:
@@ -279,15 +321,20 @@ def swap_engine(release: Release) -> None:
 
 STEPS = {
     step.__name__: step
-    for step in [upgrade, lose_data, restart, pin_image, scale, lose_volume, repair, restore, swap_engine]
+    for step in [upgrade, lose_data, restart, pin_image, scale, lose_volume, repair, restore, swap_engine, render_again]
 }
 
 
 def test(release: Release, steps: list[str]) -> None:
     print(f"== namespace {release.namespace}", flush=True)
     release.kubectl("create", "namespace", release.namespace)
-    release.apply(is_chart_old="upgrade" in steps, is_image_old="upgrade" in steps)
+    is_old = "upgrade" in steps
+    if is_old:
+        release.values["auth"] = {"enabled": True}
+    release.apply(is_chart_old=is_old, is_image_old=is_old)
     release.settle()
+    check(not release.is_open(), "the release needs no password")
+    check(is_old or release.peer_schemes() == {"https"}, "the members use no TLS")
     release.start_pod("writer", WRITER)
     release.check_members()
     print("installed", flush=True)
@@ -300,6 +347,39 @@ def test(release: Release, steps: list[str]) -> None:
     release.kubectl("delete", "namespace", release.namespace, "--timeout=120s")
 
 
+def close(release: Release) -> None:
+    """Upgrades an open release of the earlier chart as Argo CD would, so that no template can see what exists."""
+    print(f"== namespace {release.namespace}", flush=True)
+    release.kubectl("create", "namespace", release.namespace)
+    release.values.update(minReadySeconds=0, backup={"enabled": False})
+    release.sync(is_old=True)
+    release.settle()
+    release.start_pod("writer", WRITER)
+    release.check_members()
+    check_refusal(release.sync, "auth.enabled=true to close it")
+    check(not release.secret_data(), "the refused upgrade has created Secrets")
+    with release.step("upgrade a release that is meant to be open"):
+        release.sync("--set=auth.allowAnonymous=true")
+    check(release.is_open(), "the release was closed")
+    written = release.acknowledged()
+    release.sync("--set=auth.enabled=true")
+    release.settle()
+    wait_for("authentication", lambda: not release.is_open())
+    check(written <= set(release.inside(0, "quoratectl", "get", "writes/", "--prefix", "--keys-only").split()), "writes are lost")
+    release.kubectl("delete", "pod", "writer")
+    release.start_pod("writer", WRITER)
+    release.check_members()
+    print("closed", flush=True)
+    lose_volume(release)
+    check(release.peer_schemes() == {"http"}, "the peer URLs have changed")
+    release.kubectl("delete", "secret", f"{SET}-auth")
+    check_refusal(release.sync, "would not match the running members")
+    check(not release.disruptive_steps, f"these steps have disrupted the client: {release.disruptive_steps}")
+    release.kubectl("delete", "statefulset,service", "--all")
+    release.kubectl("delete", "pvc", "--selector", MEMBERS, "--timeout=90s")
+    release.kubectl("delete", "namespace", release.namespace, "--timeout=120s")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/test-chart", description=__doc__)
     parser.add_argument("--kubeconfig", required=True, help="its current context is used")
@@ -307,23 +387,28 @@ def main() -> None:
     parser.add_argument("--old-image", help="the image of an earlier release, for the upgrade")
     parser.add_argument("--old-chart", help="the chart of that release")
     parser.add_argument("--engine", choices=ENGINES, help="only this engine")
-    parser.add_argument("--steps", nargs="+", choices=STEPS, default=list(STEPS), help="only these steps")
+    parser.add_argument("--steps", nargs="+", choices=[*STEPS, "close"], default=[*STEPS, "close"], help="only these steps")
     parser.add_argument("--values", action="append", default=[], help="a file with more values, such as a storage class")
     options = parser.parse_args()
     if bool(options.old_image) != bool(options.old_chart):
         parser.error("--old-image and --old-chart need each other")
     if not all(re.fullmatch(r".+:[\w.-]+", image) for image in [options.image, options.old_image] if image):
         parser.error("an image needs a tag")
-    steps = [name for name in STEPS if name in options.steps]
-    for name in ["upgrade", "pin_image"]:
+    steps = [name for name in [*STEPS, "close"] if name in options.steps]
+    for name in ["upgrade", "pin_image", "close"]:
         if name in steps and not options.old_image:
             print(f"skipping {name}, which needs --old-image and --old-chart")
             steps.remove(name)
+    if "pin_image" in steps and "upgrade" not in steps:
+        parser.error("pin_image needs the step upgrade")
     os.environ["KUBECONFIG"] = options.kubeconfig
+    own_steps = [name for name in steps if name in STEPS]
     for engine in [options.engine] if options.engine else ENGINES:
-        release = Release(options, engine)
         try:
-            test(release, steps)
+            if own_steps or "close" not in steps:
+                test(release := Release(options, engine), own_steps)
+            if "close" in steps:
+                close(release := Release(options, engine))
         except (Failure, FileNotFoundError) as failure:
             sys.exit(f"FAILED: {failure}\nAfter inspecting it, run: kubectl delete namespace {release.namespace}")
     print("the chart works")

@@ -28,11 +28,12 @@ settings:
   # quota-backend-bytes: 8589934592
 
 auth:
-  # Turned on when the cluster is created. To turn it on later, see docs/helm.md. Protects only the client port, so set
-  # tls.peer.enabled too.
-  enabled: false
-  # Generated if empty. Tools that render the chart without access to the cluster, such as Argo CD, would generate a new
-  # one each time: give them an existingSecret.
+  # If null, a new release gets a password unless it requires client certificates or allows anonymous clients, and an
+  # existing one stays as it is. true also closes an existing release, whose clients must then log in.
+  enabled: null
+  # Says that anyone who can reach the release may read and change all data.
+  allowAnonymous: false
+  # Generated once, inside the cluster, if this and existingSecret are empty.
   rootPassword: ""
   existingSecret: ""
   existingSecretKey: root-password
@@ -44,9 +45,11 @@ tls:
     existingSecret: ""
     requireClientCertificate: false
   peer:
-    enabled: false
+    # If null, a new cluster uses TLS between its members, and one that was created without it continues that way.
+    enabled: null
+    # If empty, the certificate is generated once, inside the cluster. With `enabled: true`, cert-manager can issue it instead.
     existingSecret: ""
-  # Creates the certificates that have no existingSecret.
+  # Creates the certificate of each side that has `enabled: true` and no existingSecret.
   certManager:
     enabled: false
     issuerRef: {}
@@ -152,7 +155,8 @@ monitoring:
     labels: {}
 
 networkPolicy:
-  enabled: false
+  # Closes all other ports to pods outside the release.
+  enabled: true
   # Sources of client connections, as in a NetworkPolicy's `from`. Everything may connect if empty.
   clients: []
   # Sources that may read the metrics. Everything may if empty.

@@ -136,6 +136,47 @@ WARNING: the image is 0.4 or older. It keeps an existing cluster running, but ca
 {{ .Values.tls.peer.existingSecret | default (printf "%s-peer-tls" (include "quorate.fullname" .)) }}
 {{- end }}
 
+{{/* The variables of the members that exist, and CLIENT_CERTIFICATES if they require those, as JSON. Empty for a new release,
+     and without access to the cluster. */}}
+{{- define "quorate.live" -}}
+{{- $old := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.fullname" .) }}
+{{- $live := dict }}
+{{- with dig "spec" "template" "spec" "containers" list $old | first }}
+{{- range .env }}{{ $_ := set $live .name .value }}{{ end }}
+{{- $_ := set $live "CLIENT_CERTIFICATES" (has "--client-cert-auth" .args) }}
+{{- end }}
+{{- toJson $live }}
+{{- end }}
+
+{{- define "quorate.requiresCertificates" -}}
+{{- if and .Values.tls.client.enabled .Values.tls.client.requireClientCertificate }}yes{{ end }}
+{{- end }}
+
+{{- define "quorate.hasPassword" -}}
+{{- if kindIs "bool" .Values.auth.enabled }}
+{{- if .Values.auth.enabled }}yes{{ end }}
+{{- else if not (or .Values.auth.allowAnonymous (include "quorate.requiresCertificates" .)) }}yes{{ end }}
+{{- end }}
+
+{{- define "quorate.hasOwnPeerCertificate" -}}
+{{- if or .Values.tls.peer.existingSecret (and .Values.tls.peer.enabled .Values.tls.certManager.enabled) }}yes{{ end }}
+{{- end }}
+
+{{/* Not empty if TLS between members is only for a new cluster. If the template cannot see the release, its pods find out. */}}
+{{- define "quorate.keepsPlainPeers" -}}
+{{- if not (and .Values.tls.peer.enabled (include "quorate.hasOwnPeerCertificate" .)) }}yes{{ end }}
+{{- end }}
+
+{{- define "quorate.hasPeerTls" -}}
+{{- $isOff := eq (toString .Values.tls.peer.enabled) "false" }}
+{{- $isPlain := eq (get (include "quorate.live" . | fromJson) "PEER_SCHEME") "http" }}
+{{- if not (or $isOff (and $isPlain (include "quorate.keepsPlainPeers" .))) }}yes{{ end }}
+{{- end }}
+
+{{- define "quorate.generatesPeerCertificate" -}}
+{{- if and (include "quorate.hasPeerTls" .) (not (include "quorate.hasOwnPeerCertificate" .)) }}yes{{ end }}
+{{- end }}
+
 {{- define "quorate.clientScheme" -}}
 {{ ternary "https" "http" .Values.tls.client.enabled }}
 {{- end }}
@@ -159,7 +200,7 @@ WARNING: the image is 0.4 or older. It keeps an existing cluster running, but ca
   value: /etc/quorate/client-tls/tls.key
 {{- end }}
 {{- end }}
-{{- if .Values.auth.enabled }}
+{{- if include "quorate.hasPassword" . }}
 - name: ETCDCTL_USER
   value: root
 - name: ETCDCTL_PASSWORD
@@ -220,10 +261,19 @@ tolerations: {{ toYaml . | nindent 2 }}
 {{- if and .Values.tls.certManager.enabled (not .Values.tls.certManager.issuerRef.name) }}
 {{- fail "tls.certManager.issuerRef.name is missing" }}
 {{- end }}
-{{- range $side := list "client" "peer" }}
-{{- $tls := index $.Values.tls $side }}
-{{- if and $tls.enabled (not $tls.existingSecret) (not $.Values.tls.certManager.enabled) }}
-{{- fail (printf "tls.%s needs an existingSecret, or tls.certManager.enabled" $side) }}
+{{- if and .Values.tls.client.enabled (not .Values.tls.client.existingSecret) (not .Values.tls.certManager.enabled) }}
+{{- fail "tls.client needs an existingSecret, or tls.certManager.enabled" }}
 {{- end }}
+{{- $live := include "quorate.live" . | fromJson }}
+{{- $isUnset := not (kindIs "bool" .Values.auth.enabled) }}
+{{- $hasPassword := include "quorate.hasPassword" . }}
+{{- $wouldBeOpen := not (or $hasPassword .Values.auth.allowAnonymous (include "quorate.requiresCertificates" .)) }}
+{{- $wasOpen := and $live (ne (get $live "AUTH") "true") (not $live.CLIENT_CERTIFICATES) }}
+{{- /* The Job in secrets.yaml repeats the checks of an existing release, for tools that cannot look it up. */}}
+{{- if or $wouldBeOpen (and $isUnset $hasPassword $wasOpen) }}
+{{- fail "this release lets anyone read and write without a password. Set auth.enabled=true to close it, after which its clients must log in, or auth.allowAnonymous=true if it is meant to be open" }}
+{{- end }}
+{{- if and $isUnset (not $hasPassword) (eq (get $live "AUTH") "true") }}
+{{- fail "this release has a password, which its pods would lose. Set auth.enabled=true to keep it, or run `quoratectl auth disable` and set auth.enabled=false" }}
 {{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- include "quorate.validate" . }}
+{{- $hasPeerTls := include "quorate.hasPeerTls" . | empty | not }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -72,7 +73,7 @@ spec:
           command: [bash, /scripts/start.sh]
           args:
             - --listen-client-urls={{ include "quorate.clientScheme" . }}://0.0.0.0:2379
-            - --listen-peer-urls={{ ternary "https" "http" .Values.tls.peer.enabled }}://0.0.0.0:2380
+            - --listen-peer-urls={{ ternary "https" "http" $hasPeerTls }}://0.0.0.0:2380
             - --listen-metrics-urls=http://0.0.0.0:2381
             {{- if .Values.tls.client.enabled }}
             - --cert-file=/etc/quorate/client-tls/tls.crt
@@ -82,11 +83,15 @@ spec:
             - --trusted-ca-file=/etc/quorate/client-tls/ca.crt
             {{- end }}
             {{- end }}
-            {{- if .Values.tls.peer.enabled }}
+            {{- if $hasPeerTls }}
             - --peer-cert-file=/etc/quorate/peer-tls/tls.crt
             - --peer-key-file=/etc/quorate/peer-tls/tls.key
             - --peer-trusted-ca-file=/etc/quorate/peer-tls/ca.crt
             - --peer-client-cert-auth
+            {{- if include "quorate.generatesPeerCertificate" . }}
+            # Only this release has the certificate. Checking addresses too would depend on DNS caches, and fail in a mesh.
+            - --peer-skip-client-san-verification
+            {{- end }}
             {{- end }}
             {{- if and .Values.voterCount (not (hasKey .Values.settings "max-learners")) }}
             - --max-learners=9
@@ -115,9 +120,13 @@ spec:
             - name: POD_DIR
               value: /tmp
             - name: PEER_SCHEME
-              value: {{ ternary "https" "http" .Values.tls.peer.enabled }}
+              value: {{ ternary "https" "http" $hasPeerTls }}
+            {{- if and $hasPeerTls (include "quorate.keepsPlainPeers" .) }}
+            - name: KEEP_PLAIN_PEERS
+              value: "true"
+            {{- end }}
             - name: AUTH
-              value: {{ .Values.auth.enabled | quote }}
+              value: {{ include "quorate.hasPassword" . | empty | not | quote }}
             - name: RESTORE
               value: {{ .Values.restore.enabled | quote }}
             {{- if and ((.Values.resources).requests).memory (not ((.Values.resources).limits).memory) }}
@@ -172,7 +181,7 @@ spec:
             - name: tmp
               mountPath: /tmp
             {{- include "quorate.clientTlsMount" . | nindent 12 }}
-            {{- if .Values.tls.peer.enabled }}
+            {{- if $hasPeerTls }}
             - name: peer-tls
               mountPath: /etc/quorate/peer-tls
               readOnly: true
@@ -188,7 +197,7 @@ spec:
         - name: tmp
           emptyDir: {}
         {{- include "quorate.clientTlsVolume" . | nindent 8 }}
-        {{- if .Values.tls.peer.enabled }}
+        {{- if $hasPeerTls }}
         - name: peer-tls
           secret:
             secretName: {{ include "quorate.peerTlsSecret" . }}

@@ -42,6 +42,8 @@ pub(super) struct Access {
 pub(super) struct Cluster {
     pub client: Client,
     pub members: Vec<Member>,
+    /// Whether the members reach each other without TLS.
+    pub has_plain_peers: bool,
 }
 
 impl Access {
@@ -115,7 +117,13 @@ impl Access {
         // The client's warning about each failed attempt would bury the message that says what the pod waits for.
         let (client, list) = request.with_subscriber(NoSubscriber::new()).await?;
         let members = release.members(list.header.as_ref(), &list.members);
-        Ok(members.map(|members| Cluster { client, members }))
+        let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
+        let has_plain_peers = urls.all(|url| url.starts_with("http://"));
+        Ok(members.map(|members| Cluster {
+            client,
+            members,
+            has_plain_peers,
+        }))
     }
 
     /// Returns the cluster as the lowest pod with a quorum sees it, except for the pod `own`. The error is for the log.

@@ -71,6 +71,19 @@ impl Flags {
             ignored_variables,
         }
     }
+
+    /// Returns the settings for a cluster whose members reach each other without TLS.
+    pub(super) fn with_plain_peers(&self) -> Vec<String> {
+        let others = self
+            .settings
+            .iter()
+            .filter(|setting| !setting.starts_with("--peer-"));
+        let plain = |setting: &String| match setting.strip_prefix("--listen-peer-urls=https:") {
+            Some(address) => format!("--listen-peer-urls=http:{address}"),
+            None => setting.clone(),
+        };
+        others.map(plain).collect()
+    }
 }
 
 #[cfg(test)]
@@ -99,6 +112,20 @@ mod tests {
         let (settings, ignored) = flags("--a-b=1 --a-b-c=1 --c=1 --peer-key-file=b", &variables, None);
         assert_eq!(settings, "--a-b-c=1 --c=1 --peer-key-file=b");
         assert_eq!(ignored, "ETCD_DATA_DIR ETCD_PEER_KEY_FILE");
+    }
+
+    #[test]
+    fn plain_peers_keep_the_certificates_for_clients() {
+        let settings = [
+            "--listen-peer-urls=https://a:1",
+            "--peer-cert-file=a",
+            "--cert-file=b",
+        ];
+        let flags = Flags::new(&settings.map(String::from), &[], None);
+        assert_eq!(
+            flags.with_plain_peers(),
+            ["--listen-peer-urls=http://a:1", "--cert-file=b"]
+        );
     }
 
     #[test]

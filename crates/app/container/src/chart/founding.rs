@@ -1,5 +1,6 @@
 //! Founds a cluster of one member, where nobody can reach it. Its data gets its final name only when it is complete.
 
+use super::authentication;
 use super::pod::{Pod, await_confirmation};
 use super::progress::ROUND;
 use super::rules::start::{EXISTING, Source};
@@ -8,16 +9,12 @@ use crate::variables::is_on;
 use client::{Client, Options};
 use config::command_line::{CommandLineError, Request};
 use model::Rejection;
-use model::pb::etcdserverpb::{
-    AuthEnableRequest, AuthRoleAddRequest, AuthUserAddRequest, AuthUserChangePasswordRequest,
-    AuthUserGrantRoleRequest, AuthUserListRequest,
-};
+use model::pb::etcdserverpb::AuthUserListRequest;
 use std::io::{self, BufRead, BufReader};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::info;
 
-const ROOT: &str = "root";
 const LOOPBACK_URL: &str = "http://127.0.0.1:2379";
 
 pub(super) fn source(pod: &Pod) -> Source {
@@ -45,7 +42,7 @@ pub(super) async fn found(pod: &Pod) -> Result<Option<String>, String> {
     }
     // A new token gives a new cluster ID, so members of an earlier cluster cannot get mixed up with this one.
     let flags = [
-        format!("--initial-cluster={}={}", pod.name, pod.peer_url),
+        format!("--initial-cluster={}={}", pod.name, pod.peer_url()),
         format!("--initial-cluster-token={:032x}", rand::random::<u128>()),
     ];
     // An interrupted attempt to join or to found leaves files behind.
@@ -94,7 +91,7 @@ async fn restore(pod: &Pod, flags: &[String]) -> Result<(), String> {
         .arg(&snapshot)
         .env("ETCD_NAME", &pod.name)
         .env("ETCD_DATA_DIR", pod.volume.path(SCRATCH))
-        .env("ETCD_INITIAL_ADVERTISE_PEER_URLS", &pod.peer_url)
+        .env("ETCD_INITIAL_ADVERTISE_PEER_URLS", pod.peer_url())
         .env("ETCD_STORAGE_BACKEND", config.engine().name());
     let status = pod.child.run(&mut command).await?;
     if !status.success() {
@@ -111,16 +108,19 @@ async fn run_privately(pod: &Pod, flags: &[String]) -> Result<(), String> {
     let password = is_on("AUTH").then_some(pod.access.password.as_ref()).transpose();
     let password =
         password.map_err(|cause| format!("not bootstrapping the cluster: in the Secret of root, {cause}"))?;
+    // The settings for TLS need a listener to which they apply.
+    let client_urls = match &*pod.access.scheme {
+        "https" => format!("{LOOPBACK_URL},https://127.0.0.1:2385"),
+        _ => LOOPBACK_URL.into(),
+    };
     let private = [
         "--initial-cluster-state=new".to_owned(),
-        format!("--listen-client-urls={LOOPBACK_URL}"),
+        format!("--listen-client-urls={client_urls}"),
         format!("--advertise-client-urls={LOOPBACK_URL}"),
-        "--listen-peer-urls=http://127.0.0.1:2380".into(),
+        format!("--listen-peer-urls={}://127.0.0.1:2380", pod.peer_scheme()),
         "--listen-metrics-urls=http://127.0.0.1:2381".into(),
     ];
-    // The flags still have the release's certificates.
-    let allowed = Some(support::Unsafe::PlainListener);
-    pod.start_server(&pod.server_flags(SCRATCH, &[flags, &private].concat()), allowed)?;
+    pod.start_server(&pod.server_flags(SCRATCH, &[flags, &private].concat()))?;
     let prepare = async {
         match password {
             Some(password) => create_root(password).await,
@@ -145,9 +145,9 @@ async fn create_root(password: &str) -> client::Result<()> {
         ..Options::default()
     };
     let client = Client::connect(options).await?;
-    let users = loop {
+    loop {
         match client.user_list(AuthUserListRequest {}).await {
-            Ok(list) => break list.users,
+            Ok(list) => return authentication::enable(&client, &list.users, password).await,
             Err(error) if error.is(Rejection::UserEmpty) => {
                 info!(
                     "the snapshot has authentication turned on; its root password must be the one in the Secret"
@@ -156,31 +156,5 @@ async fn create_root(password: &str) -> client::Result<()> {
             }
             Err(_) => sleep(ROUND / 5).await,
         }
-    };
-    if users.iter().any(|user| user == ROOT) {
-        let request = AuthUserChangePasswordRequest {
-            name: ROOT.into(),
-            password: password.into(),
-            ..Default::default()
-        };
-        client.user_change_password(request).await?;
-    } else {
-        let request = AuthUserAddRequest {
-            name: ROOT.into(),
-            password: password.into(),
-            options: Some(Default::default()),
-            ..Default::default()
-        };
-        client.user_add(request).await?;
     }
-    match client.role_add(AuthRoleAddRequest { name: ROOT.into() }).await {
-        Err(error) if !error.is(Rejection::RoleExists) => return Err(error),
-        _ => {}
-    }
-    let grant = AuthUserGrantRoleRequest {
-        user: ROOT.into(),
-        role: ROOT.into(),
-    };
-    client.user_grant_role(grant).await?;
-    client.auth_enable(AuthEnableRequest {}).await.map(drop)
 }

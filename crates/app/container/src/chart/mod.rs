@@ -3,15 +3,18 @@
 //! During an upgrade or a rollback, the other pods can run the shell scripts of chart 0.4. These read and write the same files
 //! on a volume, and take an open port 2382 or 2383 for a state. So those two ports are open only in their state.
 
+mod authentication;
 mod child;
 mod cluster;
 mod flags;
 mod founding;
 mod hooks;
+mod kubernetes;
 mod network;
 mod pod;
 mod progress;
 mod rules;
+mod secrets;
 mod volume;
 
 use std::process::ExitCode;
@@ -40,12 +43,14 @@ async fn dispatch(args: &[String], engines: Engines) -> Result<ExitCode, String>
     match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         // Fails with older images, which is how the chart's scripts recognize them.
         Some(("check", [])) => {}
+        Some(("secrets", [])) => secrets::run().await?,
         Some(("start", settings)) => return pod::run(settings, engines).await,
         Some(("pre-stop", [])) => hooks::pre_stop().await?,
         Some(("scale-down", [])) => hooks::scale_down().await?,
         _ => {
             return Err(
-                "usage: quorate container chart check | start [FLAGS] | pre-stop | scale-down".into(),
+                "usage: quorate container chart check | secrets | start [FLAGS] | pre-stop | scale-down"
+                    .into(),
             );
         }
     }

@@ -8,19 +8,18 @@ use super::rules::release::Release;
 use super::rules::reply::{Answer, Lookup, State, VolumeProbe};
 use super::rules::start::{self, AfterExit, EXISTING, EmptyPod, Exit, FOUNDER, Step};
 use super::volume::{DATA, LEARNER, PROMOTING, Volume};
-use super::{founding, network};
+use super::{authentication, founding, network};
 use crate::variables::{CONVERT_STORE, is_on, optional, required};
-use client::{Client, Options};
 use config::command_line::{self, CommandLineError, Request};
 use member::signal::Signals;
-use model::pb::etcdserverpb::{AuthStatusRequest, MemberAddRequest, MemberPromoteRequest};
+use model::pb::etcdserverpb::{MemberAddRequest, MemberPromoteRequest};
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitCode, ExitStatus};
 use std::time::Duration;
 use storage_engines::Engines;
-use support::{Unsafe, UnsafeAllow};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -30,6 +29,8 @@ const SERVED: &str = "served";
 pub(super) const TERMINATING: &str = "terminating";
 /// Time for which a removed member passes its clients on. The Service sends them until the readiness probe has failed.
 const FORWARDING_TIME: Duration = Duration::from_secs(60);
+/// Set if TLS between members is only meant for a new cluster.
+const KEEP_PLAIN_PEERS: &str = "KEEP_PLAIN_PEERS";
 const SEE_README: &str = "See \"A pod waits\" in the chart's README";
 
 pub(super) struct Pod {
@@ -39,8 +40,11 @@ pub(super) struct Pod {
     engines: Engines,
     /// A directory that survives a restart of the container, and is deleted with the pod.
     dir: Volume,
+    /// The scheme of the peer URLs that the manifest asks for.
+    peer_scheme: String,
+    /// Whether the manifest's TLS between members does not apply, because the cluster is older than it.
+    keeps_plain_peers: Cell<bool>,
     pub name: String,
-    pub peer_url: String,
     pub access: Access,
     pub volume: Volume,
     pub child: Child,
@@ -83,11 +87,8 @@ impl Pod {
         }
         Ok(Pod {
             name: release.name(number),
-            peer_url: format!(
-                "{}://{}:2380",
-                required::<String>("PEER_SCHEME")?,
-                release.host(number)
-            ),
+            peer_scheme: required("PEER_SCHEME")?,
+            keeps_plain_peers: Cell::new(false),
             access: Access::from_environment()?,
             volume: Volume(required("VOLUME")?),
             dir: Volume(required("POD_DIR")?),
@@ -101,6 +102,24 @@ impl Pod {
 
     fn host(&self) -> String {
         self.release.host(self.number)
+    }
+
+    pub(super) fn peer_scheme(&self) -> &str {
+        if self.keeps_plain_peers.get() {
+            "http"
+        } else {
+            &self.peer_scheme
+        }
+    }
+
+    pub(super) fn peer_url(&self) -> String {
+        format!("{}://{}:2380", self.peer_scheme(), self.host())
+    }
+
+    /// Members with and without TLS cannot reach each other, and a chart that is rendered without access to Kubernetes cannot
+    /// know which kind a release has.
+    fn follow_peers(&self, are_plain: bool) {
+        self.keeps_plain_peers.set(are_plain && is_on(KEEP_PLAIN_PEERS));
     }
 
     async fn report_deletion(&self) -> Infallible {
@@ -172,6 +191,7 @@ impl Pod {
         loop {
             let cluster = self.access.find(&self.release, Some(self.number)).await;
             let members = cluster.as_ref().ok().map(|cluster| &cluster.members[..]);
+            self.follow_peers(cluster.as_ref().is_ok_and(|cluster| cluster.has_plain_peers));
             let mut probes = Vec::new();
             if members.is_none() && self.number == FOUNDER {
                 probes = network::probe_volumes(&self.release).await;
@@ -225,7 +245,7 @@ impl Pod {
     /// Adds this pod as a learner, or returns what prevents that for now.
     async fn join(&self, cluster: &Cluster) -> Result<Option<String>, String> {
         let request = MemberAddRequest {
-            peer_urls: vec![self.peer_url.clone()],
+            peer_urls: vec![self.peer_url()],
             is_learner: true,
         };
         let added = match cluster.client.member_add(request).await {
@@ -269,10 +289,14 @@ impl Pod {
         let own = [
             format!("--name={}", self.name),
             format!("--data-dir={}", self.volume.path(dir).display()),
-            format!("--initial-advertise-peer-urls={}", self.peer_url),
+            format!("--initial-advertise-peer-urls={}", self.peer_url()),
             format!("--advertise-client-urls={}", self.access.url(&self.host())),
         ];
-        [&self.flags.settings, &own[..], more].concat()
+        let settings = match self.keeps_plain_peers.get() {
+            true => self.flags.with_plain_peers(),
+            false => self.flags.settings.clone(),
+        };
+        [&settings, &own[..], more].concat()
     }
 
     /// Returns what a server would make of these flags.
@@ -288,7 +312,7 @@ impl Pod {
         command_line::parse_with(flags.to_vec(), variables, self.engines)
     }
 
-    pub(super) fn start_server(&self, flags: &[String], allowed: Option<Unsafe>) -> Result<(), String> {
+    pub(super) fn start_server(&self, flags: &[String]) -> Result<(), String> {
         // That server would exit with 0, like one whose member was removed.
         if matches!(self.parse(flags), Ok(Request::Print(_))) {
             return Err("the settings ask for help or the version instead of a server".into());
@@ -298,19 +322,23 @@ impl Pod {
         if optional::<String>(CONVERT_STORE)?.is_none() {
             command.env(CONVERT_STORE, "true");
         }
-        if let Some(allowed) = allowed {
-            let names = optional::<String>(UnsafeAllow::VARIABLE)?.unwrap_or_default();
-            command.env(UnsafeAllow::VARIABLE, format!("{names},{}", allowed.name()));
-        }
         self.child.start(command.args(flags))
     }
 
     /// Runs the server until it exits.
     async fn serve(&self) -> Result<ExitStatus, String> {
-        self.start_server(
-            &self.server_flags(DATA, &self.volume.contents()?.cluster_flags()),
-            None,
-        )?;
+        let contents = self.volume.contents()?;
+        let mut are_plain = contents.has_plain_peers();
+        // The data was copied to this volume.
+        if are_plain.is_none() && is_on(KEEP_PLAIN_PEERS) {
+            let cluster = self.access.find(&self.release, Some(self.number)).await;
+            are_plain = cluster.ok().map(|cluster| cluster.has_plain_peers);
+        }
+        self.follow_peers(are_plain == Some(true));
+        if self.keeps_plain_peers.get() {
+            info!("this cluster was created without TLS between its members, and continues that way");
+        }
+        self.start_server(&self.server_flags(DATA, &contents.cluster_flags()))?;
         let finish = async {
             let mut progress = Progress::default();
             // A full volume must not stop a server that can still be read from.
@@ -339,10 +367,9 @@ impl Pod {
             self.promote().await?;
             self.volume.remove(PROMOTING)?;
         }
-        if is_on("AUTH") && self.serves_without_login().await == Some(true) {
-            warn!(
-                "auth.enabled is set, but clients need no password. It takes effect only in a new cluster; see the README"
-            );
+        // A rollout replaces this pod last, so the others already have the password that they need from then on.
+        if is_on("AUTH") && self.number == FOUNDER {
+            authentication::require(&self.access, &self.host()).await?;
         }
         Ok(())
     }
@@ -365,16 +392,6 @@ impl Pod {
             info!("promoted member {:x} to a voter", own.id);
         }
         Ok(())
-    }
-
-    async fn serves_without_login(&self) -> Option<bool> {
-        let options = Options {
-            endpoints: vec![self.access.url(&self.host())],
-            credentials: None,
-            ..self.access.options.clone()
-        };
-        let client = Client::connect(options).await.ok()?;
-        Some(!client.auth_status(AuthStatusRequest {}).await.ok()?.enabled)
     }
 
     /// Passes clients on to other pods for a while. A scale-down removes the highest number first, and using only lower ones

@@ -352,7 +352,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "net",
             "seeded-bugs",
             "storage-engines",
-            "support",
+            "tls",
         ],
     ),
     ("logging", &["quoting", "support"]),

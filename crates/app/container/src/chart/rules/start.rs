@@ -35,6 +35,15 @@ impl Contents {
         }
     }
 
+    /// Returns whether the member has first started in a cluster without TLS between its members, if the flags tell.
+    pub(crate) fn has_plain_peers(&self) -> Option<bool> {
+        let flags = self.first_flags.as_ref()?;
+        let list = flags
+            .iter()
+            .find_map(|flag| flag.strip_prefix("--initial-cluster="))?;
+        Some(!list.contains("=https://"))
+    }
+
     /// Returns the server's flags about its cluster. The last one overrides the `new` that charts up to 0.5 have stored, and
     /// that is also the server's default.
     #[seeded_bug(ChartBug::FoundsAgain, flags.push(..) => flags.reserve(0))]
