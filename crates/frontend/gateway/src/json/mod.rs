@@ -18,6 +18,7 @@ pub(crate) mod socket;
 mod spellings;
 mod split;
 mod stream;
+mod unknown_names;
 
 use crate::call::connection::Connection;
 use crate::call::response_body::ResponseBody;

@@ -4,8 +4,8 @@ use super::encoder::JsonEncoder;
 use super::error::malformed;
 use super::layout::Layout;
 use super::message_bytes::MessageBytes;
-use super::spellings;
-use api::methods::Rpc;
+use super::{spellings, unknown_names};
+use api::methods::{Effect, Rpc};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor};
 use std::sync::LazyLock;
@@ -17,16 +17,14 @@ pub(super) struct Schema {
     pub(super) path: http::Uri,
     request: MessageDescriptor,
     response: Layout,
+    is_write: bool,
 }
 
 /// The schemas of [`Rpc::ALL`].
 static SCHEMAS: LazyLock<Vec<Option<Schema>>> = LazyLock::new(|| {
     // The descriptors are compiled into the program. Without them, every path responds with "Not Found".
     let pool = DescriptorPool::decode(api::DESCRIPTORS).unwrap_or_default();
-    Rpc::ALL
-        .iter()
-        .map(|method| load(&pool, method.service().name(), method.name()))
-        .collect()
+    Rpc::ALL.iter().map(|method| load(&pool, *method)).collect()
 });
 
 /// Returns the message types of a method, if the descriptors contain it.
@@ -34,36 +32,44 @@ pub(super) fn find(method: Rpc) -> Option<&'static Schema> {
     SCHEMAS.get(method as usize)?.as_ref()
 }
 
-fn load(pool: &DescriptorPool, service: &str, name: &str) -> Option<Schema> {
-    let service = pool.get_service_by_name(service)?;
+fn load(pool: &DescriptorPool, rpc: Rpc) -> Option<Schema> {
+    let (service, name) = (pool.get_service_by_name(rpc.service().name())?, rpc.name());
     let method = service.methods().find(|candidate| candidate.name() == name)?;
     Some(Schema {
         path: format!("/{}/{name}", service.full_name()).parse().ok()?,
         request: method.input(),
         response: Layout::new(&method.output())?,
+        is_write: rpc.rules().effect != Effect::None,
     })
 }
 
 impl Schema {
     /// Converts a JSON request to protobuf. Empty input is an empty message. Fields can have their .proto name or be in
-    /// camel case. Unknown fields are ignored, and so is text after the object, as in etcd.
+    /// camel case. Unknown fields are ignored, and so is text after the object, as in etcd. But a write is rejected if it
+    /// would lose something that its sender has meant.
     pub fn decode_request(&self, json: &[u8]) -> Result<Vec<u8>, Status> {
         if json.iter().all(u8::is_ascii_whitespace) {
             return Ok(Vec::new());
         }
-        let options = DeserializeOptions::new().deny_unknown_fields(false);
+        let options = DeserializeOptions::new().deny_unknown_fields(self.is_write);
         let text = || serde_json::Deserializer::from_slice(json);
         let message = DynamicMessage::deserialize_with_options(self.request.clone(), &mut text(), &options);
-        // Only requests with an unusual spelling pay for a second pass.
-        let message = message.or_else(|error| {
-            let Some(Ok(mut tree)) = text().into_iter().next() else {
-                return Err(error);
-            };
-            match spellings::normalize(&self.request, &mut tree) {
-                true => DynamicMessage::deserialize_with_options(self.request.clone(), tree, &options),
-                false => Err(error),
-            }
-        });
+        let error = match message {
+            Ok(message) => return Ok(message.encode_to_vec()),
+            Err(error) => error,
+        };
+        // Only requests with an unusual spelling, and writes with unknown names, pay for a second pass.
+        let mut tree = match text().into_iter().next() {
+            Some(Ok(tree)) => tree,
+            Some(Err(syntax)) if self.is_write => return Err(malformed(syntax)),
+            _ => return Err(malformed(error)),
+        };
+        let has_removed =
+            self.is_write && unknown_names::remove(&self.request, &mut tree).map_err(malformed)?;
+        if !spellings::normalize(&self.request, &mut tree) && !has_removed {
+            return Err(malformed(error));
+        }
+        let message = DynamicMessage::deserialize_with_options(self.request.clone(), tree, &options);
         Ok(message.map_err(malformed)?.encode_to_vec())
     }
 
