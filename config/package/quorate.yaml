@@ -10,13 +10,8 @@ data-dir: /var/lib/quorate
 listen-client-urls: http://localhost:2379
 advertise-client-urls: http://localhost:2379
 
-# A cluster of one member. For a cluster of three, replace these lines on each machine before the first start: the member
-# reads initial-cluster only while its data directory is empty. For example, on the machine 10.0.0.1 with `name: node1`:
-#
-#   listen-peer-urls: http://10.0.0.1:2380
-#   initial-advertise-peer-urls: http://10.0.0.1:2380
-#   initial-cluster: node1=http://10.0.0.1:2380,node2=http://10.0.0.2:2380,node3=http://10.0.0.3:2380
-#   initial-cluster-token: a-name-of-your-choice
+# A cluster of one member. For a cluster of several machines, `quorateutl setup cluster` creates the configuration and the
+# certificates of each one.
 listen-peer-urls: http://localhost:2380
 initial-advertise-peer-urls: http://localhost:2380
 

@@ -195,7 +195,8 @@ async fn many_handles(cluster: &mut Cluster, writer: &Client) -> Result {
     };
     let (port, directory) = (reserve_port(), cluster.dir().to_owned());
     let endpoint = format!("127.0.0.1:{}", port.port());
-    let mut site = include_str!("../../../../config/proxies/nginx.conf").replace("23790", &endpoint);
+    let mut site =
+        include_str!("../../../../config/proxies/nginx.conf").replace("127.0.0.1:23790", &endpoint);
     for (number, member) in cluster.endpoints().iter().enumerate() {
         let example = format!("10.0.0.{}:2379", number + 1);
         site = site.replace(&example, member.trim_start_matches("http://"));

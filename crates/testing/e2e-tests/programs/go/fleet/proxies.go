@@ -49,7 +49,7 @@ func haproxy(c *cluster, address string) *exec.Cmd {
 		}
 		config = strings.ReplaceAll(config, text, replacement)
 	}
-	replace("bind :23790", "bind "+address)
+	replace("bind 127.0.0.1:23790", "bind "+address)
 	for member, endpoint := range c.endpoints {
 		replace(fmt.Sprintf("10.0.0.%d:2379", member+1), must(url.Parse(endpoint)).Host+" check-ssl verify none")
 	}
