@@ -16,14 +16,10 @@ pub enum Unsafe {
     PartialBootstrap,
     /// A listener that other machines can reach has no TLS, although certificates are required.
     PlainListener,
-    /// Any CA of the system can issue the certificates that are required.
-    SystemCas,
     /// Peers need no proof, although clients need one.
     OpenPeers,
     /// A member without a quorum gives a snapshot to an anonymous client.
     SnapshotWithoutQuorum,
-    /// The namespace of a gRPC proxy doesn't cover locks, elections and snapshots.
-    GlobalLocks,
 }
 
 impl Unsafe {
@@ -32,10 +28,8 @@ impl Unsafe {
         Unsafe::KeepRevision,
         Unsafe::PartialBootstrap,
         Unsafe::PlainListener,
-        Unsafe::SystemCas,
         Unsafe::OpenPeers,
         Unsafe::SnapshotWithoutQuorum,
-        Unsafe::GlobalLocks,
     ];
 
     /// Returns the name in the setting.
@@ -44,10 +38,8 @@ impl Unsafe {
             Unsafe::KeepRevision => "keep-revision",
             Unsafe::PartialBootstrap => "partial-bootstrap",
             Unsafe::PlainListener => "plain-listener",
-            Unsafe::SystemCas => "system-cas",
             Unsafe::OpenPeers => "open-peers",
             Unsafe::SnapshotWithoutQuorum => "snapshot-without-quorum",
-            Unsafe::GlobalLocks => "global-locks",
         }
     }
 }
