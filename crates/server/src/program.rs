@@ -30,7 +30,7 @@ fn run_command(engines: Engines, watch_memory: fn()) -> ExitCode {
         let members = Box::leak(Box::new(crate::dev::MembersOn(engines)));
         return dev_cluster::run(args[1..].to_vec(), members);
     }
-    if let Err(error) = signal::exit_on_signal_as_init().and_then(|()| signal::reopen_log_on_signal()) {
+    if let Err(error) = signal::exit_on_signal_as_init().and_then(|()| signal::ignore_reload_signals()) {
         eprintln!("cannot catch signals: {error}");
         return ExitCode::FAILURE;
     }

@@ -1,17 +1,16 @@
 //! Log output in etcd's format: one JSON object per line with level, ts, caller and msg, followed by the fields.
 
+mod file;
 mod queue;
-mod reopen;
 pub mod rotation;
 
+pub use file::LogFile;
 pub use queue::dropped_lines;
-pub use reopen::reopen_flag;
 
 use crate::queue::Queue;
-use crate::rotation::{RotatingFile, Rotation};
+use crate::rotation::Rotation;
 use jiff::Timestamp;
 use std::fmt::Write as _;
-use std::fs::OpenOptions;
 use std::io::Write;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
@@ -132,11 +131,7 @@ fn install(options: &Options, observer: Option<Observer>) -> Result<(), Settings
     let json = options.json;
     let mut queues = Vec::new();
     for output in &options.outputs {
-        let (output, rotation) = (output.clone(), options.rotation.clone());
-        let opened = open(&output, rotation.as_ref())?;
-        let output = Box::new(reopen::Reopening::new(opened, move || {
-            open(&output, rotation.as_ref()).ok()
-        }));
+        let output = open(output, options.rotation.as_ref())?;
         queues
             .push(Queue::start(output, move |lines| gap_line(json, lines)).map_err(|error| failed(&error))?);
     }
@@ -181,16 +176,8 @@ fn open(output: &Output, rotation: Option<&Rotation>) -> Result<Box<dyn Write + 
         Output::File(path) => path,
     };
     let unusable = |error| SettingsError(format!("cannot open log output {path:?}: {error}"));
-    Ok(match rotation {
-        Some(rotation) => Box::new(RotatingFile::open(path, rotation.clone()).map_err(unusable)?),
-        None => Box::new(
-            OpenOptions::new()
-                .create(true)
-                .append(true)
-                .open(path)
-                .map_err(unusable)?,
-        ),
-    })
+    let file = LogFile::open(path, rotation.cloned());
+    Ok(Box::new(file.map_err(unusable)?))
 }
 
 struct LogLayer {

@@ -7,7 +7,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -85,27 +85,19 @@ impl Rotation {
     }
 }
 
-/// Log file that is rotated when it reaches the maximum size.
-pub struct RotatingFile {
+/// Rotates one log file, and looks after its old files.
+pub(crate) struct Rotator {
     path: PathBuf,
     rotation: Rotation,
-    file: File,
-    bytes: u64,
     /// Wakes the thread that compresses and deletes old files. The thread ends when this is dropped.
     cleanup: SyncSender<()>,
 }
 
-impl RotatingFile {
-    /// Opens the file and appends to existing content.
-    pub fn open(path: &str, rotation: Rotation) -> io::Result<RotatingFile> {
-        let path = PathBuf::from(path);
-        if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
-            fs::create_dir_all(dir)?;
-        }
-        let (file, bytes) = append(&path)?;
+impl Rotator {
+    pub(crate) fn start(path: &Path, rotation: Rotation) -> io::Result<Rotator> {
         // One pending request is enough, because each run handles all files.
         let (cleanup, requests) = sync_channel(1);
-        let (log_path, rules) = (path.clone(), rotation.clone());
+        let (log_path, rules) = (path.to_owned(), rotation.clone());
         std::thread::Builder::new()
             .name("log-rotation".into())
             .spawn(move || {
@@ -115,39 +107,24 @@ impl RotatingFile {
                 }
             })?;
         let _ = cleanup.try_send(());
-        Ok(RotatingFile {
-            path,
+        Ok(Rotator {
+            path: path.to_owned(),
             rotation,
-            file,
-            bytes,
             cleanup,
         })
     }
 
-    fn rotate(&mut self) -> io::Result<()> {
+    /// Returns whether a file of `bytes` has no room for `more`. A line above the maximum size gets a file of its own.
+    pub(crate) fn is_due(&self, bytes: u64, more: usize) -> bool {
+        bytes > 0 && bytes + more as u64 > self.rotation.bytes_max
+    }
+
+    /// Gives the file the name of an old one.
+    pub(crate) fn rotate(&self) -> io::Result<()> {
         let backup = free_name(&self.path, self.rotation.local_time, now())?;
         fs::rename(&self.path, backup)?;
-        (self.file, self.bytes) = append(&self.path)?;
         let _ = self.cleanup.try_send(());
         Ok(())
-    }
-}
-
-impl Write for RotatingFile {
-    /// Writes a line. A line above the maximum size gets a file of its own.
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let len = line.len() as u64;
-        if self.bytes > 0 && self.bytes + len > self.rotation.bytes_max {
-            // If rotation fails, the file grows beyond its limit, but no line is lost.
-            let _ = self.rotate();
-        }
-        let written = self.file.write(line)?;
-        self.bytes += written as u64;
-        Ok(written)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
     }
 }
 
@@ -157,16 +134,6 @@ impl Write for RotatingFile {
 )]
 fn now() -> SystemTime {
     SystemTime::now()
-}
-
-fn append(path: &Path) -> io::Result<(File, u64)> {
-    let file = OpenOptions::new()
-        .create(true)
-        .append(true)
-        .mode(0o600)
-        .open(path)?;
-    let bytes = file.metadata()?.len();
-    Ok((file, bytes))
 }
 
 fn zone(local: bool) -> TimeZone {
@@ -266,7 +233,8 @@ fn compress(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::Read;
+    use crate::LogFile;
+    use std::io::{Read, Write};
 
     fn rotation(json: &str) -> Rotation {
         Rotation::parse(json).unwrap()
@@ -300,14 +268,14 @@ mod tests {
             bytes_max: 64,
             ..rotation("{}")
         };
-        let mut log = RotatingFile::open(path.to_str().unwrap(), rules.clone()).unwrap();
+        let mut log = LogFile::open(&path, Some(rules.clone())).unwrap();
         let line = |n: usize| format!("line {n:03} with some words\n");
         for n in 0..20 {
             log.write_all(line(n).as_bytes()).unwrap();
         }
         drop(log);
         // A reopened file continues with its size.
-        let mut log = RotatingFile::open(path.to_str().unwrap(), rules).unwrap();
+        let mut log = LogFile::open(&path, Some(rules)).unwrap();
         log.write_all(line(20).as_bytes()).unwrap();
         let mut files: Vec<_> = backups(&path)
             .unwrap()

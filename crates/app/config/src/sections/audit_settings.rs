@@ -2,7 +2,8 @@
 
 use crate::sections::audit_otlp::CollectorOutput;
 use gateway::audit::{Level, OpenOutput, Options, Policy, RequestType, Rule};
-use logging::rotation::{RotatingFile, Rotation};
+use logging::LogFile;
+use logging::rotation::Rotation;
 use serde::Deserialize;
 use std::io;
 use std::sync::Arc;
@@ -106,7 +107,7 @@ impl AuditSettings {
                     path.to_owned(),
                     Rotation::by_size(self.max_file_megabytes, self.max_files),
                 );
-                Arc::new(move || Ok(Box::new(RotatingFile::open(&path, rotation.clone())?)))
+                Arc::new(move || Ok(Box::new(LogFile::open(&path, Some(rotation.clone()))?)))
             }
         };
         let policy = Policy(self.rules.iter().map(RuleSettings::rule).collect());

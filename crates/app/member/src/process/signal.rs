@@ -19,11 +19,11 @@ pub fn exit_on_signal_as_init() -> std::io::Result<()> {
     Ok(())
 }
 
-/// Lets the signals of logrotate scripts reopen the log files. Certificates need none: each handshake checks their files.
-pub fn reopen_log_on_signal() -> std::io::Result<()> {
+/// Keeps the signals of logrotate scripts from ending the process. Logs and certificates follow their files without them.
+pub fn ignore_reload_signals() -> std::io::Result<()> {
     use signal_hook::consts::{SIGHUP, SIGUSR1, SIGUSR2};
     for signal in [SIGHUP, SIGUSR1, SIGUSR2] {
-        signal_hook::flag::register(signal, logging::reopen_flag())?;
+        signal_hook::flag::register(signal, Arc::default())?;
     }
     Ok(())
 }
