@@ -45,6 +45,7 @@ pub struct Prepared {
     fd_budget: FdBudget,
     console: gateway::ConsoleOptions,
     tokens: Arc<auth::Tokens>,
+    rejections: Arc<gateway::Rejections>,
     registry: Registry,
     backup: Option<ContinuousBackup>,
 }
@@ -64,6 +65,7 @@ impl Prepared {
             console: console_options(config)?,
             tokens: Arc::new(auth::Tokens::open(&config.auth_token, config.auth_token_ttl)?),
             backup: backup.transpose()?,
+            rejections: Arc::default(),
             registry,
         })
     }
@@ -96,6 +98,7 @@ impl Prepared {
             request_timeout: Duration::from_secs(5) + 2 * config.election_timeout,
             message_bytes_max: (config.request_bytes_max * 4).max(16 << 20),
             connections_max: self.fd_budget.peers - self.fd_budget.probes(),
+            rejections: Arc::clone(&self.rejections),
             snapshot_rate: 0,
             registry: self.registry.clone(),
         };
@@ -391,6 +394,7 @@ impl Running {
         more.reserved_connections = self.prepared.fd_budget.probes();
         more.memory_in_use = Some(crate::system_memory::anonymous_bytes);
         more.memory_limit = crate::system_memory::available();
+        more.rejections = Arc::clone(&self.prepared.rejections);
         more.listed_members = listed_members(config);
         more.leader_loss_all_clients = config.leader_loss_all_clients;
         let serving = gateway::serve_with(options, more, clients, node, registry, async {

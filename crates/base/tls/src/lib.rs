@@ -35,3 +35,5 @@ pub use revocation::{RevocableStream, Revocations};
 pub use self_signed::self_signed;
 pub use server::Server;
 pub use verify::crl::check_crl;
+#[doc(hidden)]
+pub use verify::rejected::explain_handshake;

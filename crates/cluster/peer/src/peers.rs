@@ -47,6 +47,8 @@ pub struct Options {
     /// Concurrent incoming connections. A cluster needs a handful; the limit bounds what unauthenticated clients can
     /// hold.
     pub connections_max: usize,
+    /// Records the connections that are rejected.
+    pub rejections: Arc<rejections::Rejections>,
     /// Maximum rate for sending snapshots, in bytes per second; 0 is unlimited.
     pub snapshot_rate: u64,
     /// Registry for the metrics, which must not contain them yet.
@@ -72,6 +74,7 @@ impl Peers {
             connector: options.connector,
             authenticator: options.authenticator,
             connect_timeout: options.connect_timeout,
+            rejections: options.rejections,
             snapshot_rate: options.snapshot_rate,
             runtime: Handle::current(),
             receiver,

@@ -110,6 +110,7 @@ pub use options::{
     Backup, ConsoleOptions, HealthSource, MoreOptions, ObservationSource, Options, SnapshotWriter,
     StatusExchange, StatusSource, WriteBackup,
 };
+pub use rejections::Rejections;
 pub use serve::{serve, serve_with};
 pub use serve_service::serve_service;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};

@@ -105,6 +105,8 @@ pub struct MoreOptions {
     pub memory_in_use: Option<fn() -> Option<usize>>,
     /// The bytes that the process may use.
     pub memory_limit: usize,
+    /// Records the rejections of this member, which the peer port shares.
+    pub rejections: Arc<rejections::Rejections>,
 }
 
 /// Options of the console service.

@@ -61,7 +61,7 @@ pub async fn serve_with(
     registry: prometheus::Registry,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), Error> {
-    let transport = Transport::new(options.clone());
+    let transport = Transport::new(options.clone(), Arc::clone(&more.rejections));
     transport
         .memory
         .share_with(node.watch_hub().excess_watcher_bytes());
@@ -160,6 +160,7 @@ fn monitor_options(options: &Options, more: &MoreOptions, started: Instant) -> m
             .exchange
             .clone()
             .map(|exchange| Box::new(Exchange(exchange)) as _),
+        rejections: Arc::clone(&more.rejections),
         started,
     }
 }

@@ -21,13 +21,18 @@ use http::{HeaderMap, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full};
 use model::Rejection;
+use rejections::Rejections;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 use tonic::Status;
 use tonic::body::Body;
 use tower::{Service, ServiceExt};
+
+/// How often the rejections that the log has left out are counted.
+const UNNAMED_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Serves `service` until `shutdown` resolves, then drains like [`serve`](crate::serve()). Its clients have the limits of
 /// a member's: on connections, frames, the size and time of requests, and the memory of requests and unread responses.
@@ -54,7 +59,18 @@ where
     });
     let threads = (0..options.rpc_threads.max(1)).map(|_| Forwarder(service.clone()));
     let threads = threads.collect();
-    threads::serve(Transport::new(options), threads, listeners, 0, shutdown).await
+    let rejections = Arc::new(Rejections::default());
+    let transport = Transport::new(options, Arc::clone(&rejections));
+    let shutdown = async {
+        let mut shutdown = std::pin::pin!(shutdown);
+        while tokio::time::timeout(UNNAMED_INTERVAL, &mut shutdown)
+            .await
+            .is_err()
+        {
+            rejections.log_unnamed();
+        }
+    };
+    threads::serve(transport, threads, listeners, 0, shutdown).await
 }
 
 type ResponseFuture = Pin<Box<dyn Future<Output = Response<Body>> + Send>>;

@@ -129,7 +129,7 @@ impl Secure for Handshakes {
         let handshake = TlsAcceptor::from(self.0.config()).accept(socket);
         let revocations = self.0.revocations();
         Box::pin(async move {
-            let stream = handshake.await.map_err(tls::to_go_error)?;
+            let stream = tls::explain_handshake(handshake).await?;
             Ok(TlsConnection {
                 stream: Box::new(revocations.guard(stream, |stream| stream.get_ref().1, from)),
                 common_name: None,

@@ -6,7 +6,7 @@
 //! ```text
 //! node: state, findings, events ─┐                 ┌─▶ status, health ─▶ other members
 //! metrics, memory, disk ─────────┤                 ├─▶ overview ─▶ console, `quoratectl top`
-//! gateway: rejected clients ─────┼──▶  Monitor  ───┼─▶ metric `quorate_problem`
+//! rejections ────────────────────┼──▶  Monitor  ───┼─▶ metric `quorate_problem`
 //! other members, every 10 s ─────┘                 └─▶ `member/events`, `member/authors`
 //! ```
 //!
@@ -33,7 +33,7 @@ mod system;
 #[doc(hidden)]
 pub use {
     health::alone::lone_member_warning,
-    health::auth_failures::{User, redact},
+    health::reports::redact,
     monitor::{Frontend, Monitor, Options, Peers},
     recording::Recording,
     system::{disk, time_ms},

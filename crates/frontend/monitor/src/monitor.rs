@@ -2,6 +2,7 @@
 
 use crate::health::Health;
 use crate::recorded::Recorded;
+use crate::system::time_ms;
 use admission::memory::MemoryAccount;
 use attribution::pb::RejectedClient;
 use console::pb::{MemberHealth, MemberStatus, MethodCalls};
@@ -9,9 +10,11 @@ use model::MemberId;
 use node::BoxFuture;
 use parking_lot::Mutex;
 use prometheus::proto::MetricFamily;
+use rejections::Rejections;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use timeline::Event;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 /// The part of a member that serves clients.
@@ -51,6 +54,8 @@ pub struct Options {
     pub listed_members: Vec<String>,
     /// Without them, only this member has a status.
     pub peers: Option<Box<dyn Peers>>,
+    /// Its warnings become events.
+    pub rejections: Arc<Rejections>,
     /// When the member began to serve.
     pub started: std::time::Instant,
 }
@@ -66,13 +71,21 @@ pub struct Monitor {
 
 impl Monitor {
     pub fn new(node: node::Handle, frontend: Arc<dyn Frontend>, options: Options) -> Arc<Monitor> {
-        Arc::new(Monitor {
+        let monitor = Arc::new(Monitor {
             node,
             frontend,
             options,
             health: Health::default(),
             recorded: Mutex::default(),
-        })
+        });
+        let weak = Arc::downgrade(&monitor);
+        monitor.options.rejections.observe(move |logged| {
+            if let Some(monitor) = weak.upgrade() {
+                let event = Event::rejected_client(time_ms(), logged.sender, logged.description);
+                monitor.recorded.lock().add_own(&monitor.node, event);
+            }
+        });
+        monitor
     }
 
     /// Returns a timer that counts from the start, so that all such timers share their wake-ups.

@@ -1,6 +1,6 @@
 //! State of this member and of the cluster.
 
-use crate::health::auth_failures;
+use crate::health::reports;
 use crate::monitor::{Monitor, Peers};
 use crate::system::{disk, resident_bytes, time_ms};
 use console::pb::finding::Kind;
@@ -50,7 +50,7 @@ async fn overview(
     extension.replicas = members.iter().filter_map(replica_status).collect();
     let audience = audience();
     if audience != Audience::Administrator {
-        extension.health.iter_mut().for_each(auth_failures::redact);
+        extension.health.iter_mut().for_each(reports::redact);
     }
     for status in members.iter_mut().filter_map(|member| member.status.as_mut()) {
         status.recent_events.clear();

@@ -65,19 +65,22 @@ async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
     revocations: &Revocations,
     from: Option<SocketAddr>,
 ) -> io::Result<RevocableStream<TlsStream<S>>> {
-    match acceptor.accept(socket).into_fallible().await {
-        Ok(stream) => Ok(revocations.guard(stream, |stream| stream.get_ref().1, from)),
-        Err((error, mut socket)) => {
-            let flush_alert = async {
-                let mut discarded = [0; 1024];
-                if socket.shutdown().await.is_ok() {
-                    while matches!(socket.read(&mut discarded).await, Ok(1..)) {}
-                }
-            };
-            let _ = tokio::time::timeout(ALERT_FLUSH_TIMEOUT, flush_alert).await;
-            Err(tls::to_go_error(error))
-        }
-    }
+    let handshake = async {
+        let (error, mut socket) = match acceptor.accept(socket).into_fallible().await {
+            Ok(stream) => return Ok(stream),
+            Err(failed) => failed,
+        };
+        let flush_alert = async {
+            let mut discarded = [0; 1024];
+            if socket.shutdown().await.is_ok() {
+                while matches!(socket.read(&mut discarded).await, Ok(1..)) {}
+            }
+        };
+        let _ = tokio::time::timeout(ALERT_FLUSH_TIMEOUT, flush_alert).await;
+        Err(error)
+    };
+    let stream = tls::explain_handshake(handshake).await?;
+    Ok(revocations.guard(stream, |stream| stream.get_ref().1, from))
 }
 
 /// TLS requirements for incoming peer connections.

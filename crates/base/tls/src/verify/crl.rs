@@ -75,11 +75,6 @@ impl Crl {
         })?;
         for certificate in presented {
             if lists.revokes(certificate, false) {
-                tracing::warn!(
-                    serial = serial(certificate),
-                    "common-name" = certificate.common_name().unwrap_or_default(),
-                    "rejected revoked certificate"
-                );
                 return Err(CertificateError::Revoked.into());
             }
         }

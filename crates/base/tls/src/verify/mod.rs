@@ -1,6 +1,7 @@
 //! Verifiers for rustls. They check the chain with the crate `x509`, then the allowed names and the revocation list.
 
 pub mod crl;
+pub(crate) mod rejected;
 pub mod signatures;
 
 use crate::AllowedNames;
@@ -191,8 +192,10 @@ impl ClientCertVerifier for ClientVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let presented = Presented::parse(end, intermediates)?;
-        presented.verify(&self.roots, Purpose::Client, now)?;
-        self.policy.check(&presented)?;
+        presented
+            .verify(&self.roots, Purpose::Client, now)
+            .and_then(|()| self.policy.check(&presented))
+            .inspect_err(|_| rejected::note(&presented.leaf))?;
         Ok(ClientCertVerified::assertion())
     }
 

@@ -22,6 +22,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use model::ClusterId;
 use parking_lot::Mutex;
+use rejections::{Port, Rejections};
 use startup::{Caller, StartupState};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -148,6 +149,8 @@ pub(crate) async fn serve_without_member(
     respond: impl Fn(&Request<Incoming>) -> Option<Response<Full<Bytes>>> + Sync,
 ) {
     let (is_open, respond) = (&is_open, &respond);
+    // There is no member yet, so these only reach the log.
+    let rejections = &Rejections::default();
     let serve = |accepted: io::Result<IncomingConnection>| async move {
         let connection = match accepted {
             Ok(connection) if is_open() => connection,
@@ -165,7 +168,8 @@ pub(crate) async fn serve_without_member(
             }))
         });
         let exchange = async {
-            let io = TokioIo::new(connection.handshake.await.ok()?);
+            let record = |error| rejections.record_handshake(Port::Peer, &connection.remote_addr, &error);
+            let io = TokioIo::new(connection.handshake.await.map_err(record).ok()?);
             // Members call with HTTP/2.
             let mut builder = Builder::new(TokioExecutor::new());
             builder.http1().keep_alive(false);

@@ -10,6 +10,7 @@ use http::Request;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use rejections::{Port, Rejections};
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
@@ -23,6 +24,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time between the loss of a proof and the end of its connection.
 const CLOSE_DELAY: Duration = Duration::from_millis(200);
 
+/// Largest head of an HTTP/1 request. A connection keeps a buffer of this size.
+const HTTP1_BUFFER_BYTES: usize = 64 << 10;
+
 /// Concurrent requests per connection.
 const STREAMS_MAX: u32 = 256;
 
@@ -32,6 +36,7 @@ const PRUNE_THRESHOLD: usize = 512;
 /// Serves until `incoming` ends or the future is dropped. Open connections are closed then.
 pub(crate) async fn run(mut incoming: BoxStream<'static, io::Result<IncomingConnection>>, service: Service) {
     let limit = service.shared.connections_max;
+    let rejections = Arc::clone(&service.shared.rejections);
     let router = Router::new(service);
     let mut connections = JoinSet::new();
     let mut unauthenticated = UnauthenticatedConnections::default();
@@ -40,11 +45,17 @@ pub(crate) async fn run(mut incoming: BoxStream<'static, io::Result<IncomingConn
         match accepted {
             Ok(connection) => {
                 if connections.len() >= limit && !unauthenticated.close_oldest() {
-                    tracing::warn!(limit, "peer connection limit reached; rejecting connection");
+                    let reason = format!("the limit of {limit} peer connections is reached");
+                    rejections.record_connection(Port::Peer, &connection.remote_addr, &reason);
                     continue;
                 }
                 let handle = ConnectionHandle::new(connection.remote_addr.clone());
-                let task = connections.spawn(serve(connection, router.clone(), handle.clone()));
+                let task = connections.spawn(serve(
+                    connection,
+                    router.clone(),
+                    handle.clone(),
+                    Arc::clone(&rejections),
+                ));
                 unauthenticated.add(task, handle);
             }
             Err(error) => net::recover("peer", &error).await,
@@ -86,22 +97,17 @@ fn is_prunable((task, handle): &(AbortHandle, ConnectionHandle)) -> bool {
     task.is_finished() || handle.is_authenticated()
 }
 
-async fn serve(connection: IncomingConnection, router: Router, handle: ConnectionHandle) {
+async fn serve(
+    connection: IncomingConnection,
+    router: Router,
+    handle: ConnectionHandle,
+    rejections: Arc<Rejections>,
+) {
     let from = connection.remote_addr;
     let ready = tokio::time::timeout(HANDSHAKE_TIMEOUT, connection.handshake).await;
     let io: BoxIo = match ready.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
         Ok(io) => io,
-        // Port scans and health checks only connect. Warnings about them would fill the log.
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-            return tracing::debug!("remote-addr" = from, %error, "rejected connection on peer endpoint");
-        }
-        Err(error) => {
-            return tracing::warn!(
-                "remote-addr" = from,
-                error = error.to_string(),
-                "rejected connection on peer endpoint"
-            );
-        }
+        Err(error) => return rejections.record_handshake(Port::Peer, &from, &error),
     };
     let (extension, authenticator) = (handle.clone(), router.authenticator());
     let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
@@ -113,6 +119,7 @@ async fn serve(connection: IncomingConnection, router: Router, handle: Connectio
     builder
         .http1()
         .timer(TokioTimer::new())
+        .max_buf_size(HTTP1_BUFFER_BYTES)
         .header_read_timeout(HANDSHAKE_TIMEOUT);
     builder
         .http2()

@@ -406,6 +406,7 @@ impl Node {
             request_timeout: Duration::from_millis(500),
             message_bytes_max: 16 << 20,
             connections_max: 256,
+            rejections: Default::default(),
             snapshot_rate: 0,
             registry: prometheus::Registry::new(),
         })

@@ -318,6 +318,7 @@ impl Node {
             request_timeout: Duration::from_secs(5),
             message_bytes_max: 16 << 20,
             connections_max: 256,
+            rejections: Default::default(),
             snapshot_rate: 0,
             registry: prometheus::Registry::new(),
         };

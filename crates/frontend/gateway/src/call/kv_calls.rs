@@ -23,6 +23,7 @@ use crate::shared::accounting::CallAccount;
 use crate::shared::caller::Credentials;
 use crate::shared::library::Library;
 use crate::shared::quorum_loss::single_proposal_status;
+use crate::shared::rejected_calls::is_denied;
 use crate::status::{rejected, status};
 use crate::transport::content_type::is_grpc;
 use crate::transport::http2::direct_calls::{DirectCalls, Dispatch, Responses};
@@ -168,6 +169,13 @@ impl KvCalls {
                 if returns_many_values(write.request()) {
                     return None;
                 }
+                // Only the services keep the request, which shows the key that is denied.
+                if let Request::Txn(txn) = write.request()
+                    && !caller.username.is_empty()
+                    && is_denied(&shared.node.auth(), &caller.username, txn)
+                {
+                    return None;
+                }
                 RequestMessage::Write(write)
             }
         };
@@ -270,6 +278,11 @@ impl DirectCalls for KvCalls {
         let (admitted, charge) = match self.admit(head, message, direct, &metrics) {
             Ok(admitted) => admitted,
             Err(status) => {
+                let (shared, client) = (
+                    &self.connection.rpc_thread.shared,
+                    &self.connection.client.identity,
+                );
+                shared.record_call(client, method, &self.credentials(head), message, &status);
                 reject(stream, &mut metrics, status, responses);
                 return Dispatch::Responded;
             }

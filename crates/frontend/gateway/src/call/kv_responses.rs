@@ -46,22 +46,13 @@ impl KvCalls {
         &self,
         mut call: OpenCall,
         result: Result<Response, Status>,
-        read_stats: impl FnOnce() -> Option<RequestStats>,
+        read_stats: impl Fn() -> Option<RequestStats>,
         responses: &mut Responses<'_>,
     ) {
         let shared = &self.connection.rpc_thread.shared;
         call.metrics.conclude(result.as_ref().err());
-        if result.as_ref().is_err_and(refusal::is_refusal) && self.connection.failover.may_return() {
-            let (now, waited) = (Instant::now(), call.metrics.started.elapsed());
-            let signature = CallSignature {
-                address: self.connection.client.memory.client(),
-                method: call.metrics.method,
-                deadline: call
-                    .timeout
-                    .and_then(|timeout| now.checked_add(timeout.saturating_sub(waited))),
-                digest: None,
-            };
-            shared.quorum_loss.refused.lock().add(signature, now);
+        if let Err(status) = &result {
+            self.note_failure(&call, status, call.stats.clone().or_else(&read_stats));
         }
         // The encoded response is charged instead.
         call.meter = None;
@@ -104,6 +95,42 @@ impl KvCalls {
         call.metrics
             .end_with(code, Some(&self.connection.client.memory), stats);
         call.metrics.set_response_bytes(|| response_bytes);
+    }
+
+    /// Records a rejection, and remembers a refused call.
+    #[cold]
+    fn note_failure(&self, call: &OpenCall, status: &Status, stats: Option<RequestStats>) {
+        let (shared, client) = (&self.connection.rpc_thread.shared, &self.connection.client);
+        shared.record_stats(
+            &client.identity,
+            call.metrics.method,
+            &stats.unwrap_or_default(),
+            status,
+        );
+        if refusal::is_refusal(status) && self.connection.failover.may_return() {
+            let (now, waited) = (Instant::now(), call.metrics.started.elapsed());
+            let signature = CallSignature {
+                address: client.memory.client(),
+                method: call.metrics.method,
+                deadline: call
+                    .timeout
+                    .and_then(|timeout| now.checked_add(timeout.saturating_sub(waited))),
+                digest: None,
+            };
+            shared.quorum_loss.refused.lock().add(signature, now);
+        }
+    }
+
+    /// Returns the status of a read that has failed, and records a rejection.
+    #[cold]
+    fn fail_read(&self, read: &OpenRead, error: node::Error) -> Status {
+        let (status, stats) = (status(error), self.read_stats(&read.request, &read.caller, 0));
+        let (shared, client) = (
+            &self.connection.rpc_thread.shared,
+            &self.connection.client.identity,
+        );
+        shared.record_stats(client, Rpc::Range, &stats, &status);
+        status
     }
 
     /// Reads the ranges that have their permit, and responds to them.
@@ -149,7 +176,8 @@ impl KvCalls {
                 .ok()
                 .and_then(|version| version.kv)
                 .map(<[u8]>::len);
-            let sent = version.map_err(status).and_then(|version| {
+            let version = version.map_err(|error| self.fail_read(&reads[position].0, error));
+            let sent = version.and_then(|version| {
                 let header = pb::ResponseHeader {
                     revision: version.revision.0,
                     ..header

@@ -1,6 +1,7 @@
 //! Call handling: everything that happens to each call, whatever its method.
 
 mod admit;
+mod attempt;
 mod authorize;
 mod call_trace;
 pub(crate) mod client_version;

@@ -3,15 +3,13 @@
 //! The check runs after a response has been produced, and before it is passed on. So a client gets nothing that was read
 //! after the loss was applied. Only the permissions count: a stream outlives its token, and a new password does not end it.
 
-use crate::shared::Shared;
 use crate::shared::caller::{Credentials, stream_principal};
+use crate::shared::{Shared, request_keys};
 use crate::status::rejected;
-use api::methods::{Keys, Permission, Rpc};
+use api::methods::{Permission, Rpc};
 use auth::AuthSnapshot;
-use bytes::Bytes;
 use model::{KeyRange, Rejection};
 use node::Caller;
-use prost_reflect::DynamicMessage;
 use std::sync::{Arc, Weak};
 use tonic::Status;
 
@@ -32,7 +30,7 @@ impl PermissionCheck {
         PermissionCheck {
             permission: method.rules().permission,
             // The handler rejects a request that cannot be decoded.
-            keys: keys(method, message).unwrap_or_else(KeyRange::all),
+            keys: request_keys::of(method, message).unwrap_or_else(KeyRange::all),
             credentials,
             user: None,
             auth: Arc::downgrade(&shared.node.auth()),
@@ -68,46 +66,5 @@ impl PermissionCheck {
             Permission::Root => auth.require_root(principal),
         };
         result.map_err(rejected)
-    }
-}
-
-/// Returns the keys of a request, by the names of its fields.
-fn keys(method: Rpc, message: &[u8]) -> Option<KeyRange> {
-    let message = DynamicMessage::decode(audit::request_descriptor(method)?, message).ok()?;
-    let field = |name: &str| message.get_field_by_name(name);
-    let bytes = |name: &str| -> Option<Bytes> { field(name)?.as_bytes().cloned() };
-    match method.rules().keys {
-        Keys::None | Keys::Any => None,
-        Keys::Queue => Some(KeyRange::prefix(Bytes::from(
-            [&bytes("name")?[..], b"/"].concat(),
-        ))),
-        Keys::Request => {
-            let is_prefix = field("prefix").is_some_and(|prefix| prefix.as_bool() == Some(true));
-            Some(match bytes("key") {
-                Some(key) if is_prefix => KeyRange::prefix(key),
-                Some(key) => KeyRange::new(key, bytes("range_end").unwrap_or_default()),
-                None => KeyRange::prefix(bytes("prefix")?),
-            })
-        }
-    }
-}
-
-/// Fault: a stream is checked for other keys than it reads, so it outlives its permission or ends without a reason.
-#[cfg(test)]
-#[test]
-fn streams_are_checked_for_the_keys_of_their_request() {
-    let interval = |from: &'static str, to: &'static str| Some(KeyRange::Interval(from.into(), to.into()));
-    for (method, request, expected) in [
-        (Rpc::RangeStream, "\x0a\x01a\x12\x01x", interval("a", "x")),
-        (Rpc::Observe, "\x0a\x01a", interval("a/", "a0")),
-        (Rpc::ConsoleSearch, "\x0a\x01a", interval("a", "b")),
-        (
-            Rpc::ConsoleHistory,
-            "\x0a\x01a",
-            Some(KeyRange::Single("a".into())),
-        ),
-        (Rpc::ConsoleHistory, "\x0a\x01a\x10\x01", interval("a", "b")),
-    ] {
-        assert_eq!(keys(method, request.as_bytes()), expected, "{method:?}");
     }
 }

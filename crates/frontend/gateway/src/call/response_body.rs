@@ -1,5 +1,6 @@
 //! Bodies of responses: one type for everything that a member sends.
 
+use super::attempt::Attempt;
 use super::guard::RpcMetricsGuard;
 use super::recheck::PermissionCheck;
 use super::termination::Termination;
@@ -7,8 +8,9 @@ use crate::messages::grpc_body::GrpcBody;
 use crate::messages::unary;
 use crate::transport::body::chunked_bytes::ChunkedBytes;
 use crate::transport::body::grpc_frames::GrpcFrameParser;
+use crate::transport::client::Client;
 use admission::memory::{CallCharge, ConnectionMemory, SMALL_BYTES};
-use api::methods::{Kind, Memory};
+use api::methods::{Kind, Memory, Rpc};
 use api::outcome::Outcome;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
@@ -92,8 +94,16 @@ impl Body for ResponseBody {
 pub(super) struct StreamChecks {
     pub termination: Termination,
     pub permission: Option<Box<PermissionCheck>>,
+    pub(super) attempt: Option<Box<Attempt>>,
     /// A stream cannot replace its token, so an open one counts as a use of it.
     pub _token: Option<Box<auth::TokenHold>>,
+}
+
+/// What is known about a unary call, for the reports about slow and rejected ones.
+#[derive(Clone, Copy)]
+pub(super) struct Facts<'a> {
+    pub(super) attempt: Option<&'a Attempt>,
+    pub(super) stats: &'a RequestStats,
 }
 
 /// The response messages of a call. Counts them, and records how the call ended.
@@ -111,15 +121,16 @@ pub(crate) struct RpcBody {
 
 impl RpcBody {
     /// Wraps the response of a handler. Rejects the call if unread responses already take too much memory. A unary call
-    /// ends here in the metrics; `checks` can end a stream early. `stats` are for reports about slow calls.
+    /// ends here in the metrics; `checks` can end a stream early.
     pub(super) fn response(
         mut call: RpcMetricsGuard,
-        memory: &Arc<ConnectionMemory>,
+        client: &Client,
         charge: Option<CallCharge>,
         response: http::Response<GrpcBody>,
         checks: Option<StreamChecks>,
-        stats: Option<&RequestStats>,
+        facts: Option<Facts<'_>>,
     ) -> http::Response<RpcBody> {
+        let (memory, stats) = (&client.memory, facts.map(|facts| facts.stats));
         if let Some(account) = &call.account {
             account.read_result(response.body().first());
         }
@@ -127,6 +138,17 @@ impl RpcBody {
         let mut response =
             track_memory(memory, call.method.rules().memory, response).unwrap_or_else(undelivered);
         if let Some(code) = code_in(response.headers()) {
+            if let Some(status) = Status::from_header_map(response.headers()) {
+                let (shared, of_stream) = (
+                    &call.rpc_thread.shared,
+                    checks.as_ref().and_then(|checks| checks.attempt.as_deref()),
+                );
+                match (facts.and_then(|facts| facts.attempt).or(of_stream), stats) {
+                    (Some(attempt), _) => attempt.record(shared, call.method, &status),
+                    (None, Some(stats)) => shared.record_stats(&client.identity, call.method, stats, &status),
+                    (None, None) => {}
+                }
+            }
             if let Some(outcome) = call.reported_outcome() {
                 let name = HeaderValue::from_static(outcome.name());
                 response.headers_mut().insert(Outcome::HEADER, name);
@@ -163,8 +185,16 @@ impl RpcBody {
         }
     }
 
+    /// Records the error that ends a stream if it is a rejection.
+    fn record(&self, status: &Status) {
+        if let Some(attempt) = self.checks.as_ref().and_then(|checks| checks.attempt.as_ref()) {
+            attempt.record(&self.call.rpc_thread.shared, self.call.method, status);
+        }
+    }
+
     /// Ends a stream between two messages, and returns its trailers.
     fn terminate(&mut self, status: &Status) -> Frame<Bytes> {
+        self.record(status);
         self.ended = true;
         self.checks = None;
         self.call.end(status.code());
@@ -251,6 +281,13 @@ impl Body for RpcBody {
                 }
                 Err(frame) => {
                     if let Some(code) = frame.trailers_ref().and_then(code_in) {
+                        // A keep-alive stream knows more, and records its own rejections.
+                        if code != Code::Ok
+                            && this.call.method != Rpc::LeaseKeepAlive
+                            && let Some(status) = frame.trailers_ref().and_then(Status::from_header_map)
+                        {
+                            this.record(&status);
+                        }
                         this.call.end(code);
                     }
                     Some(Ok(frame))

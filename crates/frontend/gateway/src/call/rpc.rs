@@ -1,11 +1,12 @@
 //! Dispatches a gRPC request to its handler, after the checks that apply to all calls, in etcd's order.
 
 use super::admit::{AdmissionHeaders, Admitted, admit};
+use super::attempt::Attempt;
 use super::authorize::{authorize, is_checked};
 use super::connection::Connection;
 use super::guard::RpcMetricsGuard;
 use super::recheck::PermissionCheck;
-use super::response_body::{ResponseBody, RpcBody, StreamChecks};
+use super::response_body::{Facts, ResponseBody, RpcBody, StreamChecks};
 use super::termination::stream_termination;
 use crate::messages::decoded_size::{FRAME_BYTES, held_bytes};
 use crate::messages::grpc_body::GrpcBody;
@@ -32,6 +33,14 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Status;
+
+/// What is needed of a request after its handler has taken it.
+#[derive(Default)]
+struct Kept {
+    /// Set if the responses must be checked as well.
+    permission: Option<Box<PermissionCheck>>,
+    attempt: Option<Box<Attempt>>,
+}
 
 /// Handles a gRPC call.
 pub(crate) async fn call(connection: &Connection, request: Request<RequestSource>) -> Response<ResponseBody> {
@@ -100,8 +109,15 @@ async fn call_method(
         let agent = agent.filter(|_| matches!(request.body(), RequestSource::Wire(_)));
         if let Err(status) = Box::pin(connection.wait_until_open(agent)).await {
             let call = RpcMetricsGuard::start(Arc::clone(rpc_thread), method, || None);
-            return RpcBody::response(call, memory, None, unary::error_response(status), None, None)
-                .map(ResponseBody::Rpc);
+            return RpcBody::response(
+                call,
+                &connection.client,
+                None,
+                unary::error_response(status),
+                None,
+                None,
+            )
+            .map(ResponseBody::Rpc);
         }
     }
     let trace_parent = || request.headers().get("traceparent").map(HeaderValue::as_bytes);
@@ -121,7 +137,8 @@ async fn call_method(
         Err(status) => {
             Box::pin(describe_rejected(connection, &call, request)).await;
             let response = unary::error_response(status);
-            return RpcBody::response(call, memory, None, response, None, None).map(ResponseBody::Rpc);
+            return RpcBody::response(call, &connection.client, None, response, None, None)
+                .map(ResponseBody::Rpc);
         }
     };
     let timeout = timeout(request.headers());
@@ -136,8 +153,13 @@ async fn call_method(
         method,
         account,
     );
+    let mut kept = Kept::default();
+    if !matches!(method, Rpc::Range | Rpc::Put)
+        && (method.kind() != Kind::Unary || rpc_thread.shared.node.auth().is_enabled())
+    {
+        kept.attempt = Some(Attempt::new(&connection.client.identity, &parts));
+    }
     let request = Request::from_parts(parts, body);
-    let mut permission = None;
     let response = with_timeout(
         timeout,
         handle(
@@ -147,7 +169,7 @@ async fn call_method(
             delay,
             needs_leader,
             request,
-            &mut permission,
+            &mut kept,
         ),
     );
     let (response, stats) = RequestStats::collect(response).await;
@@ -161,15 +183,34 @@ async fn call_method(
                 response.body().len(),
             );
         }
-        RpcBody::response(call, memory, Some(charge), response, None, Some(&stats))
+        let facts = Facts {
+            attempt: kept.attempt.as_deref(),
+            stats: &stats,
+        };
+        RpcBody::response(
+            call,
+            &connection.client,
+            Some(charge),
+            response,
+            None,
+            Some(facts),
+        )
     } else {
         let termination = stream_termination(connection, method, needs_leader, timeout);
         let checks = StreamChecks {
             termination,
-            permission,
+            permission: kept.permission,
+            attempt: kept.attempt,
             _token: token.map(Box::new),
         };
-        RpcBody::response(call, memory, Some(charge), response, Some(checks), None)
+        RpcBody::response(
+            call,
+            &connection.client,
+            Some(charge),
+            response,
+            Some(checks),
+            None,
+        )
     };
     response.map(ResponseBody::Rpc)
 }
@@ -232,8 +273,7 @@ fn charge_unread(connection: &Connection) -> Result<CallCharge, Status> {
     Ok(charge)
 }
 
-/// Receives the request of an admitted call, checks its permission, and runs its handler. Sets `permission` if the
-/// responses must be checked as well.
+/// Receives the request of an admitted call, checks its permission, and runs its handler.
 async fn handle(
     connection: &Connection,
     call: &mut RpcMetricsGuard,
@@ -241,7 +281,7 @@ async fn handle(
     delay: Duration,
     needs_leader: bool,
     request: Request<RequestBody>,
-    permission: &mut Option<Box<PermissionCheck>>,
+    kept: &mut Kept,
 ) -> Result<Response<GrpcBody>, Status> {
     let (shared, method) = (&*connection.rpc_thread.shared, call.method);
     // The rare steps are boxed, because the state of all calls would grow.
@@ -265,12 +305,15 @@ async fn handle(
         charge.add(held_bytes(method, message))?;
         if method.rules().recheck == Recheck::Responses {
             let credentials = Credentials::from_headers(&parts.headers, &parts.extensions);
-            *permission = Some(Box::new(PermissionCheck::new(
+            kept.permission = Some(Box::new(PermissionCheck::new(
                 shared,
                 method,
                 credentials,
                 message,
             )));
+        }
+        if let Some(attempt) = &mut kept.attempt {
+            attempt.set_request(method, &framed);
         }
         body.set_received(framed);
     }
@@ -295,7 +338,7 @@ async fn handle(
     if let Some(outcome) = response.extensions().get::<Outcome>() {
         call.outcome = *outcome;
     }
-    if let (Some(permission), None) = (permission, error) {
+    if let (Some(permission), None) = (&mut kept.permission, error) {
         permission.identify(shared)?;
     }
     Ok(response)

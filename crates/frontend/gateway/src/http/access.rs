@@ -7,6 +7,8 @@ use crate::call::response_body::ResponseBody;
 use crate::options::Options;
 use crate::shared::Shared;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri, header};
+use quoting::Name;
+use rejections::{Kind, Rejected, User, quote_key};
 use std::net::IpAddr;
 use url::Url;
 
@@ -37,11 +39,24 @@ pub(super) fn rewrite_legacy_path<B>(request: &mut Request<B>) {
 pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Option<Response<ResponseBody>> {
     let shared = &connection.rpc_thread.shared;
     let options = &shared.options;
+    let record = |reason: &str| {
+        shared.more.rejections.record(Rejected {
+            kind: Kind::Permission,
+            request: "request over HTTP",
+            keys: None,
+            user: User::Unknown { lease_owner: None },
+            address: &connection.client.identity.address,
+            reason,
+        });
+    };
     let authority = authority(request);
     let host = host(authority);
     if connection.client.certificate.is_none() && !is_listed(&options.hosts, host) {
         let host = &*quoting::shorten(host, QUOTED_BYTES_MAX);
-        tracing::warn!(host, "rejecting HTTP request to prevent DNS rebinding attacks");
+        record(&format!(
+            "the host {} is not listed, which can be a DNS rebinding attack",
+            Name::new(host)
+        ));
         return Some(message::text(StatusCode::MISDIRECTED_REQUEST, unknown_host(host)));
     }
     if !accesses_data(request.uri().path()) {
@@ -53,7 +68,10 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
     let own_authority = (headers.contains_key(header::ORIGIN) && is_own()).then_some(authority);
     if let Some(origin) = foreign_origin(headers, &options.cors, own_authority) {
         let origin = &*quoting::shorten(origin, QUOTED_BYTES_MAX);
-        tracing::warn!(origin, "rejecting request from a web page of another site");
+        record(&format!(
+            "it comes from a web page of another site, {}",
+            quote_key(origin.as_bytes())
+        ));
         return Some(message::text(StatusCode::FORBIDDEN, foreign_page(origin)));
     }
     let has_certificate_name = connection
@@ -67,6 +85,7 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
         && request.uri().path().starts_with("/v3/")
         && shared.node.auth().is_enabled()
     {
+        record("the JSON API accepts no certificate with a common name");
         let text = "CommonName of client sending a request against gateway will be ignored and not used as expected\n";
         return Some(message::text(StatusCode::BAD_REQUEST, text));
     }

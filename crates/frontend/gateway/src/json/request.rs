@@ -7,6 +7,7 @@ use crate::call::connection::Connection;
 use crate::shared::caller::{ANONYMOUS_BYTES_MAX, Credentials};
 use crate::shared::rpc_thread::RpcThread;
 use crate::transport::body::client_body::MESSAGE_TIMEOUT;
+use admission::client_identity::ClientIdentity;
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
 use admission::saturation::Limit;
 use api::methods::Rpc;
@@ -26,7 +27,8 @@ pub(super) struct RequestLimiter {
     rpc_thread: Arc<RpcThread>,
     memory: Arc<ConnectionMemory>,
     credentials: Credentials,
-    is_login: bool,
+    client: Arc<ClientIdentity>,
+    method: Rpc,
     /// Whether the credentials have been checked.
     is_admitted: bool,
     charge: Option<Charge>,
@@ -39,7 +41,8 @@ impl RequestLimiter {
             rpc_thread: Arc::clone(&connection.rpc_thread),
             memory: Arc::clone(&connection.client.memory),
             credentials: Credentials::from_headers(request.headers(), request.extensions()),
-            is_login: method == Rpc::Authenticate,
+            client: Arc::clone(&connection.client.identity),
+            method,
             is_admitted: false,
             charge: None,
         }
@@ -58,11 +61,13 @@ impl RequestLimiter {
         if len > ANONYMOUS_BYTES_MAX && !self.is_admitted {
             let shared = &self.rpc_thread.shared;
             let credentials = self.credentials.clone();
-            shared
-                .check_large_request(credentials, self.is_login, len)
-                .await?;
+            let is_login = self.method == Rpc::Authenticate;
+            let checked = shared.check_large_request(credentials, is_login, len).await;
+            checked.inspect_err(|status| {
+                shared.record_call(&self.client, self.method, &self.credentials, &[], status)
+            })?;
             // The limit for logins depends on their length.
-            self.is_admitted = !self.is_login;
+            self.is_admitted = !is_login;
         }
         Ok(())
     }

@@ -71,7 +71,7 @@ macro_rules! commands {
                     false => self.0.node.authenticate(request.into_inner(), client).await,
                 };
                 if let Err(node::Error::Rejected(cause @ (Rejection::AuthFailed | Rejection::NoPasswordUser))) = &login {
-                    self.0.monitor.report_login(&user, &address, cause.message());
+                    self.0.record_login(&address, &user, *cause);
                 }
                 let mut response = login.map_err(|error| login_status(&self.0, error, is_go_client))?;
                 self.0.fill(&mut response.header);

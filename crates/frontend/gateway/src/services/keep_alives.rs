@@ -8,6 +8,7 @@ use crate::shared::Shared;
 use crate::shared::attribution::{address_of, lease_client};
 use crate::shared::caller::Credentials;
 use crate::shared::library::Library;
+use crate::shared::rejected_calls::kind_of;
 use crate::status::{rejected, status};
 use crate::transport::client::Phase;
 use admission::memory::{Charge, ConnectionMemory};
@@ -15,9 +16,9 @@ use attribution::LeaseClient;
 use futures::Stream;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Rejection};
-use monitor::User;
 use node::BoxFuture;
 use quoting::Name;
+use rejections::{Kind, Rejected, User};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -110,24 +111,29 @@ impl KeepAlives {
 
     /// Tells the operator of a client that is about to lose a lease because of its credentials.
     fn report(&self, lease: LeaseId, status: &Status) {
-        let is = |rejection: Rejection| status.message() == rejection.message();
-        let keeps_dead_token = is(Rejection::InvalidAuthToken) && !self.library.logs_in_for_streams();
-        if keeps_dead_token || is(Rejection::PermissionDenied) || is(Rejection::UserEmpty) {
-            self.shared.monitor.report_rejection(
-                "lease renewal",
-                self.rejected_user(lease),
-                &self.address,
-                status.message(),
-            );
-        }
+        let kind = match kind_of(status) {
+            None => return,
+            Some(Kind::Token) if self.library.logs_in_for_streams() => Kind::Token,
+            Some(_) => Kind::Credentials,
+        };
+        self.shared.more.rejections.record(Rejected {
+            kind,
+            request: "lease renewal",
+            keys: None,
+            user: self.rejected_user(lease),
+            address: &self.address,
+            reason: status.message(),
+        });
     }
 
     fn rejected_user(&self, lease: LeaseId) -> User {
         let user = match (self.shared.identify_now(&self.credentials), &self.credentials) {
             (Some(Ok(caller)), _) => caller.username,
-            (_, Credentials::Token(token)) => {
-                self.shared.monitor.user_of_dead_token(token, self.client.user())
-            }
+            (_, Credentials::Token(token)) => self
+                .shared
+                .more
+                .rejections
+                .user_of_dead_token(token, self.client.user()),
             _ => String::new(),
         };
         if !user.is_empty() {

@@ -61,7 +61,7 @@ impl Watch {
         control.set_client(owner.clone());
         let stream = WatchStream {
             owner,
-            permissions: WatchPermissions::new(&self.0),
+            permissions: WatchPermissions::new(&self.0, request.extensions().get().cloned()),
             credentials: Credentials::of(&request),
             library: Library::from_headers(request.metadata().as_ref()),
             client: request.extensions().get().cloned(),
@@ -323,6 +323,13 @@ impl WatchStream {
 
     fn reject(&self, request: &pb::WatchCreateRequest, status: &Status) {
         self.control.reject(&go_text(status));
+        let keys = KeyRange::new(request.key.clone(), request.range_end.clone());
+        self.permissions.record(
+            &self.shared,
+            &self.shared.user_of(&self.credentials),
+            &keys,
+            status,
+        );
         self.record(request, None, status.code());
     }
 

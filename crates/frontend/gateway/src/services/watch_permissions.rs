@@ -8,10 +8,11 @@ use crate::shared::Shared;
 use crate::shared::caller::{Credentials, stream_principal};
 use crate::shared::library::Library;
 use crate::status::{go_text, rejected};
+use admission::client_identity::ClientIdentity;
 use auth::{AuthSnapshot, Principal};
 use futures::FutureExt;
-use model::Rejection;
 use model::pb::etcdserverpb::WatchResponse;
+use model::{KeyRange, Rejection};
 use node::Caller;
 use std::collections::HashSet;
 use std::sync::{Arc, Weak};
@@ -22,6 +23,7 @@ const BATCH: usize = 1000;
 
 /// Permissions of the watchers of one stream.
 pub(super) struct WatchPermissions {
+    client: Option<Arc<ClientIdentity>>,
     /// User of the stream; `None` until a watcher was created with authentication enabled.
     user: Option<Caller>,
     /// Users and roles that the watchers were checked against. Weak, because each stream that its client does not read
@@ -34,8 +36,9 @@ pub(super) struct WatchPermissions {
 }
 
 impl WatchPermissions {
-    pub fn new(shared: &Shared) -> WatchPermissions {
+    pub fn new(shared: &Shared, client: Option<Arc<ClientIdentity>>) -> WatchPermissions {
         WatchPermissions {
+            client,
             user: None,
             auth: Arc::downgrade(&shared.node.auth()),
             next: None,
@@ -46,6 +49,14 @@ impl WatchPermissions {
     /// Returns the user of the stream; empty without authentication.
     pub(super) fn user_name(&self) -> &str {
         self.user.as_ref().map_or("", |user| &user.username)
+    }
+
+    /// Records a watcher that was rejected or canceled.
+    pub(super) fn record(&self, shared: &Shared, user: &str, keys: &KeyRange, status: &Status) {
+        if let Some(client) = &self.client {
+            let user = if user.is_empty() { self.user_name() } else { user };
+            shared.record_request(client, "watch", user, Some(keys), status);
+        }
     }
 
     /// Notes the user of a new watcher. With a certificate, that can be a new user of the same name.
@@ -123,6 +134,7 @@ impl WatchPermissions {
                 .clone()
                 .and_then(|principal| auth.require_read(principal, range).map_err(rejected));
             if let Err(status) = permission {
+                self.record(shared, self.user_name(), range, &status);
                 self.revoked.insert(*watch_id);
                 control.cancel_with_reason(*watch_id, &go_text(&status));
             }

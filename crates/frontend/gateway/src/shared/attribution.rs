@@ -155,10 +155,10 @@ fn host(address: &str) -> &str {
         .unwrap_or(host)
 }
 
-/// Returns the address of a request's sender, without its port.
+/// Returns the address of a request's sender, with its port.
 pub(crate) fn address_of<T>(request: &tonic::Request<T>) -> &str {
     let client = request.extensions().get::<Arc<ClientIdentity>>();
-    client.map_or("", |client| host(&client.address))
+    client.map_or("", |client| &client.address)
 }
 
 /// Returns the sender of a lease request, without its user.

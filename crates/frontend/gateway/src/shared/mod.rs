@@ -14,6 +14,8 @@ pub(crate) mod preview_queue;
 pub(crate) mod query_thread;
 pub(crate) mod quorum_loss;
 pub(crate) mod refused_calls;
+pub(crate) mod rejected_calls;
+pub(crate) mod request_keys;
 pub(crate) mod rpc_thread;
 pub(crate) mod slow_requests;
 mod token_waiters;

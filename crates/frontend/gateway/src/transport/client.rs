@@ -8,6 +8,7 @@ use crate::socket::{AllowedProtocols, ClientCertificate};
 use admission::client_identity::{CertificateName, ClientIdentity};
 use admission::memory::{ConnectionMemory, MemoryAccount};
 use parking_lot::Mutex;
+use rejections::Rejections;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -28,16 +29,18 @@ pub(crate) struct Transport {
     pub phase: watch::Sender<Phase>,
     /// Memory that clients make this server hold.
     pub memory: Arc<MemoryAccount>,
+    pub(crate) rejections: Arc<Rejections>,
     /// Number of listeners that accept no connections, because the limit is reached.
     pub(super) full_listeners: watch::Sender<usize>,
     pub(super) departures: Mutex<Departures>,
 }
 
 impl Transport {
-    pub fn new(options: Options) -> Arc<Transport> {
+    pub fn new(options: Options, rejections: Arc<Rejections>) -> Arc<Transport> {
         Arc::new(Transport {
             memory: MemoryAccount::new(options.client_memory_max),
             options,
+            rejections,
             phase: watch::Sender::new(Phase::Serving),
             full_listeners: watch::Sender::new(0),
             departures: Mutex::default(),

@@ -10,6 +10,7 @@ use crate::backpressure::Backpressure;
 use crate::socket::{Accepted, AllowedProtocols, ClientCertificate, Handshake, Socket};
 use admission::client_identity::ClientIdentity;
 use net::SendQueue;
+use rejections::Port;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,19 +39,7 @@ pub(super) async fn connection<A: Application>(
     let ip = accepted.socket.client();
     let (socket, queue, certificate) = match Box::pin(secure(accepted.socket, accepted.handshake)).await {
         Ok(secured) => secured,
-        // Port scans and TCP health checks connect without a handshake: warnings about them would fill the log.
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-            tracing::debug!("remote-addr" = from, %error, "rejected connection on client endpoint");
-            return;
-        }
-        Err(error) => {
-            tracing::warn!(
-                "remote-addr" = from,
-                error = error.to_string(),
-                "rejected connection on client endpoint"
-            );
-            return;
-        }
+        Err(error) => return transport.rejections.record_handshake(Port::Client, &from, &error),
     };
     let mut phase = transport.phase.subscribe();
     let memory = transport.memory.connect(ip);

@@ -1,7 +1,7 @@
 //! What clients see when users, roles and passwords change around them.
 
 use crate::auth::{root, token, with_token};
-use crate::paths::{Path, call, first_error};
+use crate::paths::{Path, call, first_error, paths};
 use crate::support::{Server, enable_auth, get, put, within};
 use api::methods::Rpc;
 use futures::StreamExt;
@@ -152,6 +152,80 @@ async fn only_root_sees_whose_logins_and_renewals_fail() {
         ] {
             assert_eq!(overview.contains(text), sees_names, "{overview}");
         }
+    }
+    server.stop().await;
+}
+
+/// Fault: a rejection on some path leaves no trace, or names a key that the user may access.
+#[tokio::test(flavor = "multi_thread")]
+async fn root_sees_who_was_denied_which_keys_on_every_path() {
+    let server = Server::start().await;
+    enable_auth(&server).await;
+    let mut client = root(&server).await;
+    let mut expected = Vec::new();
+    // The keys are a/1, b/1, and the prefix b/.
+    let (key, prefix) = (
+        json!({ "key": "Yi8x" }),
+        json!({ "key": "Yi8=", "range_end": "YjA=" }),
+    );
+    let txn = json!({ "compare": [{ "key": "YS8x" }], "success": [{ "request_put": key }] });
+    for (method, request, text) in [
+        (Rpc::Range, &key, "read for the key 'b/1'"),
+        (Rpc::Range, &prefix, "read for the prefix 'b/'"),
+        (Rpc::RangeStream, &prefix, "read for the prefix 'b/'"),
+        (Rpc::Put, &key, "write for the key 'b/1'"),
+        (Rpc::DeleteRange, &key, "deletion for the key 'b/1'"),
+        (Rpc::Txn, &txn, "transaction for the key 'b/1'"),
+        (
+            Rpc::Watch,
+            &json!({ "create_request": key }),
+            "watch for the key 'b/1'",
+        ),
+        (
+            Rpc::Lock,
+            &json!({ "name": "Yg==" }),
+            "call of Lock for the prefix 'b/'",
+        ),
+        (
+            Rpc::Observe,
+            &json!({ "name": "Yg==" }),
+            "call of Observe for the prefix 'b/'",
+        ),
+        (Rpc::Snapshot, &json!({}), "call of Snapshot"),
+        (Rpc::ConsoleValue, &key, "call of Value for the key 'b/1'"),
+    ] {
+        for path in paths(method) {
+            let user = format!("user-{}", expected.len());
+            client.user_add(&*user, format!("{user}'s"), None).await.unwrap();
+            client.user_grant_role(&*user, "writer").await.unwrap();
+            let responses = call(
+                &server,
+                *path,
+                method,
+                request,
+                Some(&token(&server, &user).await),
+            )
+            .await;
+            first_error(responses).await.unwrap();
+            expected.push(format!(
+                "Rejected a {text} by user {user} from 127.0.0.1: etcdserver: permission denied."
+            ));
+        }
+    }
+    first_error(call(&server, Path::Json, Rpc::Range, &key, None).await)
+        .await
+        .unwrap();
+    expected.push(
+        "Rejected a read for the key 'b/1' by user (unknown) from 127.0.0.1: etcdserver: user name is empty."
+            .into(),
+    );
+    for (user, expected) in [("root", expected), ("ada", Vec::new())] {
+        let mut request = console::pb::OverviewRequest::default();
+        request.with_timeline = true;
+        let request = with_token(request, "token", &token(&server, user).await);
+        let overview = format!("{:?}", server.console().await.overview(request).await.unwrap());
+        let texts = overview.split('"').filter(|text| text.starts_with("Rejected"));
+        assert_eq!(Vec::from_iter(texts), expected);
     }
     server.stop().await;
 }

@@ -1,17 +1,13 @@
 //! The list of this member's problems: those that its node knows, and those that show in its metrics.
 
 pub(crate) mod alone;
-pub(crate) mod auth_failures;
-mod dead_tokens;
 mod history;
 mod interval;
 mod leased_keys;
-mod reports;
+pub(crate) mod reports;
 mod symptoms;
 
-use auth_failures::AuthFailures;
 use console::pb::finding::Kind;
-use dead_tokens::DeadTokens;
 use history::HistorySize;
 use parking_lot::Mutex;
 use symptoms::Symptoms;
@@ -21,7 +17,5 @@ pub(crate) struct Health {
     pub(crate) symptoms: Mutex<Symptoms>,
     /// The problems in the last status. A scrape must not wait for the disk to get a new one.
     pub(crate) in_status: Mutex<Vec<Kind>>,
-    auth_failures: AuthFailures,
-    dead_tokens: DeadTokens,
     history: HistorySize,
 }

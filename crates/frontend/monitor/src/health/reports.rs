@@ -1,7 +1,5 @@
-//! Takes the gateway's reports of rejected clients, and reports the member's problems: to the console, to health checks and
-//! as a metric.
+//! Reports the member's problems: to the console, to health checks and as a metric.
 
-use super::auth_failures::User;
 use super::{alone, leased_keys};
 use crate::monitor::Monitor;
 use console::pb::finding::Kind;
@@ -10,35 +8,21 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntGaugeVec, Opts, Registry};
 use std::sync::{Arc, Weak};
-use timeline::Event;
+
+const AUTH_FAILURES: &str = "it keeps rejecting the credentials of some clients";
+
+/// Removes the names and addresses, which only administrators may see.
+pub fn redact(health: &mut MemberHealth) {
+    for finding in health
+        .findings
+        .iter_mut()
+        .filter(|finding| finding.kind() == Kind::AuthFailures)
+    {
+        finding.detail = AUTH_FAILURES.to_owned();
+    }
+}
 
 impl Monitor {
-    /// Reports a failed login under any name.
-    pub fn report_login(&self, name: &str, address: &str, reason: &str) {
-        let failures = &self.health.auth_failures;
-        self.record(failures.report_login(&self.node.auth(), name, address, reason));
-    }
-
-    /// Reports a request whose credentials were rejected. `request` is a noun, such as "lease renewal".
-    pub fn report_rejection(&self, request: &'static str, user: User, address: &str, reason: &str) {
-        self.record(self.health.auth_failures.report(request, user, address, reason));
-    }
-
-    pub(crate) fn report_unnamed_clients(&self) {
-        self.record(self.health.auth_failures.report_unnamed());
-    }
-
-    fn record(&self, event: Option<Event>) {
-        if let Some(event) = event {
-            self.recorded.lock().add_own(&self.node, event);
-        }
-    }
-
-    /// Returns the user of a rejected token, or an empty name. `known` is the user for whom it has worked before, if any.
-    pub fn user_of_dead_token(&self, token: &str, known: &str) -> String {
-        self.health.dead_tokens.user(token, known)
-    }
-
     /// Returns why clients should use other members, even if this one can still answer them.
     pub fn unready_reason(&self) -> Option<String> {
         if !self.frontend.is_open() {
@@ -62,7 +46,9 @@ impl Monitor {
             findings.push(Kind::Lagging.found("it does not serve clients yet"));
         }
         findings.extend_from_slice(&self.health.symptoms.lock().findings);
-        findings.extend(self.health.auth_failures.finding());
+        let failing = self.options.rejections.failing_clients();
+        findings
+            .extend(failing.map(|clients| Kind::AuthFailures.found(format!("{AUTH_FAILURES}: {clients}"))));
         let alone = alone::lone_member_warning(&self.node, &self.options.listed_members);
         findings.extend(alone.map(|detail| Kind::Settings.found(detail)));
         let key_bytes = self.node.read_leases(|leases| leases.key_bytes()) as u64;

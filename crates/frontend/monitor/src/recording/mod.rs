@@ -155,7 +155,7 @@ async fn observe_member(monitor: &Monitor) {
     let mut counted = Instant::now();
     loop {
         ticks.tick().await;
-        monitor.report_unnamed_clients();
+        monitor.options.rejections.log_unnamed();
         let seconds = std::mem::replace(&mut counted, Instant::now())
             .elapsed()
             .max(TICK);

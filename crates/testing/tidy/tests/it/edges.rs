@@ -16,7 +16,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("net", &[]),
     ("model", &[]),
     ("x509", &[]),
-    ("tls", &["x509"]),
+    ("tls", &["quoting", "x509"]),
     ("api", &["model"]),
     // Constants in the product. Only the simulator changes them.
     ("seeded-bugs", &["seeded-bugs-macro"]),
@@ -24,6 +24,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("lineage", &["seeded-bugs"]),
     ("fair-table", &["seeded-bugs"]),
     ("quoting", &[]),
+    ("rejections", &["fair-table", "quoting"]),
     ("document", &["seeded-bugs"]),
     ("wal", &["failpoint", "seeded-bugs", "support"]),
     ("storage", &["support"]),
@@ -146,15 +147,14 @@ const INTERNAL: &[(&str, &[&str])] = &[
         &["fair-table", "lease", "model", "mvcc", "seeded-bugs"],
     ),
     ("timeline", &["fair-table", "model", "quoting"]),
-    // net: the memory of sockets. auth: whether a rejected user exists.
+    // net: the memory of sockets.
     (
         "monitor",
         &[
             "admission",
             "attribution",
-            "auth",
             "console",
-            "fair-table",
+            "rejections",
             "lineage",
             "model",
             "mvcc",
@@ -192,6 +192,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     (
         "peer",
         &[
+            "rejections",
             "api",
             "distributed-tracing",
             "failpoint",
@@ -226,6 +227,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     (
         "gateway",
         &[
+            "rejections",
             "fair-table",
             "quoting",
             "key-file",

@@ -58,9 +58,21 @@ pub(super) async fn handle(connection: &Connection, request: Request<ClientBody>
         let text = "The discovery service is disabled. To enable it, start the member with --enable-discovery-service\n";
         return message::text(StatusCode::FORBIDDEN, text);
     }
-    let caller = match shared.identify(&credentials(&request)).await {
+    let credentials = credentials(&request);
+    let fail = |status: Status| {
+        let user = shared.user_of(&credentials);
+        shared.record_request(
+            &connection.client.identity,
+            "discovery request",
+            &user,
+            None,
+            &status,
+        );
+        status_response(&status)
+    };
+    let caller = match shared.identify(&credentials).await {
         Ok(caller) => caller,
-        Err(status) => return status_response(&status),
+        Err(status) => return fail(status),
     };
     let service = Service { shared, caller };
     let path = request.uri().path().to_owned();
@@ -83,7 +95,7 @@ pub(super) async fn handle(connection: &Connection, request: Request<ClientBody>
         (&Method::GET, _) => Ok(message::not_found()),
         _ => Ok(message::method_not_allowed()),
     };
-    result.unwrap_or_else(|status| status_response(&status))
+    result.unwrap_or_else(fail)
 }
 
 struct Service<'a> {

@@ -42,6 +42,7 @@ fn start() -> Listener {
         request_timeout: Duration::from_secs(1),
         message_bytes_max: 1 << 20,
         connections_max: 256,
+        rejections: Default::default(),
         snapshot_rate: 0,
         registry: prometheus::Registry::new(),
     };

@@ -1,0 +1,15 @@
+//! The one place that records rejections: of handshakes, logins, tokens and permissions. Start with [`Rejections`].
+//!
+//! Anyone can cause a rejection, so the log and the tables name only a few clients. A flood gives way to other clients and
+//! never affects another [`Kind`]. Whatever is left out is counted. All items are internal to the server.
+
+#![doc(hidden)]
+
+mod client;
+mod dead_tokens;
+mod log_limit;
+mod recent;
+mod recorder;
+
+pub use client::{Kind, Port, Rejected, User, quote_key};
+pub use recorder::{Logged, Rejections};
