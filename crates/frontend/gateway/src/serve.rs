@@ -12,7 +12,7 @@ use crate::shared::monitoring::{Exchange, Observed};
 use crate::shared::opening::Opening;
 use crate::shared::quorum_loss::{self, QuorumLoss};
 use crate::shared::slow_requests::SlowRequests;
-use crate::shared::{attribution, leader_loss};
+use crate::shared::{attribution, leader_loss, password_changes};
 use crate::socket::Listener;
 use crate::transport::client::Transport;
 use crate::transport::threads;
@@ -98,6 +98,7 @@ pub async fn serve_with(
         previews: Default::default(),
         monitor: Monitor::new(node.clone(), observed, monitor_options(&options, &more, started)),
         load: Default::default(),
+        password_changes: Default::default(),
         slow_requests: SlowRequests::default(),
         started,
         options,
@@ -122,6 +123,7 @@ pub async fn serve_with(
     let recording = Recording::new(&shared.monitor);
     tasks.spawn(recording.clone().run());
     tasks.spawn(attribution::end_windows(Arc::clone(&shared)));
+    tasks.spawn(password_changes::announce(Arc::clone(&shared)));
     if let Some(timeout) = shared.options.leader_loss_timeout {
         tasks.spawn(quorum_loss::monitor(Arc::clone(&shared), timeout));
     }

@@ -3,6 +3,7 @@
 use crate::messages::unary::HEADER;
 use crate::shared::Shared;
 use crate::shared::caller::Credentials;
+use crate::shared::library::Library;
 use admission::client_identity::ClientIdentity;
 use admission::memory::SMALL_BYTES;
 use api::methods::Rpc;
@@ -14,7 +15,8 @@ use tonic::Status;
 /// The caller and the request of a call. Puts and gets have none, because the node collects these facts anyway.
 pub(super) struct Attempt {
     client: Arc<ClientIdentity>,
-    credentials: Credentials,
+    pub(super) credentials: Credentials,
+    pub(super) library: Library,
     /// With its gRPC header; empty until it has arrived.
     request: Bytes,
 }
@@ -24,6 +26,7 @@ impl Attempt {
         Box::new(Attempt {
             client: Arc::clone(client),
             credentials: Credentials::from_headers(&request.headers, &request.extensions),
+            library: Library::from_headers(&request.headers),
             request: Bytes::new(),
         })
     }

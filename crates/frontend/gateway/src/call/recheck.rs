@@ -1,7 +1,7 @@
-//! Ends a stream whose user loses the permission for it.
+//! Ends a stream whose user loses the permission for it, or gets a new password.
 //!
 //! The check runs after a response has been produced, and before it is passed on. So a client gets nothing that was read
-//! after the loss was applied. Only the permissions count: a stream outlives its token, and a new password does not end it.
+//! after the loss was applied. The expiry of its token does not end a stream.
 
 use crate::shared::caller::{Credentials, stream_principal};
 use crate::shared::{Shared, request_keys};
@@ -57,7 +57,9 @@ impl PermissionCheck {
         self.auth = Arc::downgrade(&auth);
         self.identify(shared)?;
         let anonymous = Caller::anonymous();
-        let principal = stream_principal(&auth, self.user.as_ref().unwrap_or(&anonymous))?;
+        let user = self.user.as_ref().unwrap_or(&anonymous);
+        shared.check_password(&auth, &self.credentials, user)?;
+        let principal = stream_principal(&auth, user)?;
         let result = match self.permission {
             Permission::Anyone => Ok(()),
             Permission::User => auth.require_user(principal),

@@ -3,7 +3,7 @@
 use super::attempt::Attempt;
 use super::guard::RpcMetricsGuard;
 use super::recheck::PermissionCheck;
-use super::termination::Termination;
+use super::termination::{Termination, end_of_watches};
 use crate::messages::grpc_body::GrpcBody;
 use crate::messages::unary;
 use crate::transport::body::chunked_bytes::ChunkedBytes;
@@ -193,8 +193,13 @@ impl RpcBody {
     }
 
     /// Ends a stream between two messages, and returns its trailers.
-    fn terminate(&mut self, status: &Status) -> Frame<Bytes> {
-        self.record(status);
+    fn terminate(&mut self, mut status: Status) -> Frame<Bytes> {
+        self.record(&status);
+        if self.call.method == Rpc::Watch
+            && let Some(attempt) = self.checks.as_ref().and_then(|checks| checks.attempt.as_ref())
+        {
+            status = end_of_watches(attempt.library, status);
+        }
         self.ended = true;
         self.checks = None;
         self.call.end(status.code());
@@ -260,14 +265,14 @@ impl Body for RpcBody {
             && let Some(checks) = &mut this.checks
             && let Poll::Ready(status) = checks.termination.as_mut().poll(cx)
         {
-            return Poll::Ready(Some(Ok(this.terminate(&status))));
+            return Poll::Ready(Some(Ok(this.terminate(status))));
         }
         let frame = match ready!(this.body.poll_frame(cx)) {
             Some(Ok(frame)) => match frame.into_data() {
                 Ok(data) => {
                     let data = match this.admit_data(data) {
                         Ok(data) => data,
-                        Err(status) => return Poll::Ready(Some(Ok(this.terminate(&status)))),
+                        Err(status) => return Poll::Ready(Some(Ok(this.terminate(status)))),
                     };
                     // Cannot fail, because responses have no size limit.
                     if let Ok(stats) = this.frames.feed(&data, usize::MAX) {
@@ -296,7 +301,7 @@ impl Body for RpcBody {
             Some(Err(status))
                 if matches!(this.body, GrpcBody::Watch(_)) && this.frames.partial_len() == 0 =>
             {
-                Some(Ok(this.terminate(&status)))
+                Some(Ok(this.terminate(status)))
             }
             Some(Err(status)) => {
                 this.call.end(status.code());

@@ -196,7 +196,8 @@ async fn call_method(
             Some(facts),
         )
     } else {
-        let termination = stream_termination(connection, method, needs_leader, timeout);
+        let credentials = kept.attempt.as_ref().map(|attempt| attempt.credentials.clone());
+        let termination = stream_termination(connection, method, needs_leader, timeout, credentials);
         let checks = StreamChecks {
             termination,
             permission: kept.permission,

@@ -1,11 +1,13 @@
 //! Decides when the server ends a stream.
 
 use super::connection::Connection;
+use crate::shared::Shared;
+use crate::shared::caller::Credentials;
 use crate::shared::library::Library;
 use crate::shared::quorum_loss::{self, Cause};
 use crate::transport::client::Phase;
 use crate::transport::refusal;
-use api::methods::Rpc;
+use api::methods::{Permission, Rpc};
 use model::Rejection;
 use std::future::Future;
 use std::pin::Pin;
@@ -21,7 +23,7 @@ pub(crate) type Termination = Pin<Box<dyn Future<Output = Status> + Send>>;
 /// compete with it. A server with few clients stops at once.
 const GRACE_PER_CONNECTION: Duration = Duration::from_millis(2);
 
-/// Ends a stream at its deadline, when the leader is lost, and when the server drains.
+/// Ends a stream at its deadline, when the leader is lost, when its password changes, and when the server drains.
 /// Clients of long-lived streams reconnect to another member, so draining ends those early. Other streams can finish
 /// until the drain timeout expires.
 pub(crate) fn stream_termination(
@@ -29,6 +31,7 @@ pub(crate) fn stream_termination(
     method: Rpc,
     needs_leader: bool,
     timeout: Option<Duration>,
+    credentials: Option<Credentials>,
 ) -> Termination {
     let shared = &connection.rpc_thread.shared;
     let mut phase = shared.phase.clone();
@@ -81,11 +84,42 @@ pub(crate) fn stream_termination(
             }
             crate::status::status(node::Error::DeadlineExceeded)
         };
+        let revoked = async move {
+            let needs_user = method.rules().permission != Permission::Anyone;
+            match credentials.filter(|credentials| needs_user && matches!(credentials, Credentials::Token(_)))
+            {
+                // Boxed, because the state of all other streams would grow.
+                Some(token) => Box::pin(revocation(shared, token)).await,
+                None => std::future::pending().await,
+            }
+        };
         tokio::select! {
+            status = revoked => status,
             status = drained => status,
             () = shared.leader_lost(), if needs_leader => crate::status::rejected(Rejection::NoLeader),
             status = moved => status,
             status = late => status,
         }
     })
+}
+
+/// Resolves when the password behind a token changes.
+async fn revocation(shared: &Shared, token: Credentials) -> Status {
+    match shared.identify(&token).await {
+        Ok(caller) => shared.password_changed(&token, &caller).await,
+        // The handler rejects an invalid token, in the way that the client's library needs.
+        Err(_) => std::future::pending().await,
+    }
+}
+
+/// Returns the status that ends a watch stream for `cause`.
+///
+/// These libraries give up their watches after any error but `Unavailable`. After that one, they log in again and resume
+/// them, or report that their password is wrong. The gRPC proxy passes it on.
+pub(super) fn end_of_watches(library: Library, cause: Status) -> Status {
+    let resumes = matches!(library, Library::Go | Library::Java | Library::Quorate { .. });
+    if resumes && cause.message() == Rejection::InvalidAuthToken.message() {
+        return Status::unavailable("the auth token of this stream was revoked");
+    }
+    cause
 }

@@ -2,7 +2,7 @@
 
 use super::queue_events::Events;
 use crate::shared::Shared;
-use crate::shared::caller::stream_principal;
+use crate::shared::caller::{Credentials, stream_principal};
 use crate::status::{rejected, status};
 use crate::transport::refusal::is_refusal;
 use admission::memory::ConnectionMemory;
@@ -25,6 +25,7 @@ const LEASE_SECONDS: i64 = 60;
 /// A queue, accessed on behalf of one caller.
 pub(super) struct WaitQueue {
     pub shared: Arc<Shared>,
+    credentials: Credentials,
     caller: Caller,
     memory: Option<Arc<ConnectionMemory>>,
     /// A request has succeeded with the credentials of the call.
@@ -60,6 +61,7 @@ impl WaitQueue {
     ) -> Result<Arc<WaitQueue>, Status> {
         Ok(Arc::new(WaitQueue {
             shared: Arc::clone(shared),
+            credentials: Credentials::of(request),
             caller: caller(shared, request).await?,
             memory: request.extensions().get().cloned(),
             is_admitted: AtomicBool::new(false),
@@ -99,6 +101,12 @@ impl WaitQueue {
         }
     }
 
+    /// Fails if the caller's password has changed. Requests do not check that, because a call must still leave the queue.
+    pub(super) fn check_password(&self) -> Result<(), Status> {
+        self.shared
+            .check_password(&self.shared.node.auth(), &self.credentials, &self.caller)
+    }
+
     /// Returns the caller's lease, or grants a new one.
     pub async fn lease(&self, lease: i64) -> Result<LeaseId, Status> {
         if lease != 0 {
@@ -127,7 +135,10 @@ impl WaitQueue {
         };
         // A deletion has no value, so passing a lock on need not wait for memory.
         let mut deletions = Events::open(self.shared.node.watch_hub(), &request, None);
-        deletions.next().await.map(drop)
+        tokio::select! {
+            deleted = deletions.next() => deleted.map(drop),
+            _ = self.shared.password_changed(&self.credentials, &self.caller) => Ok(()),
+        }
     }
 
     /// Opens a watch whose events are charged to the caller.

@@ -52,6 +52,13 @@ pub(super) async fn acquire(
     let mut joined = None;
     let grant = loop {
         let (step, header) = call.step().await?;
+        if let Err(status) = call.queue.check_password() {
+            // A client that knows the new password repeats the call at once, and must not find the old key.
+            if let Some(call) = guard.0.take() {
+                let _ = tokio::spawn(call.clean_up()).await;
+            }
+            return Err(status);
+        }
         joined = joined.or(header);
         match step {
             Step::Granted(entry) => {

@@ -132,7 +132,7 @@ impl Stream for WatchStream {
         loop {
             if !this
                 .permissions
-                .recheck(&this.shared, &this.credentials, &this.control)
+                .recheck(&this.shared, &this.credentials, &this.control)?
             {
                 cx.waker().wake_by_ref();
                 return Poll::Pending;

@@ -1,8 +1,7 @@
 //! Cancels the watchers of users that lose their permission.
 //!
 //! etcd checks permissions only when a watcher is created. Here, a stream also checks its watchers after each change of
-//! users and roles, before it passes on any later event. Only the permissions count: a stream outlives its token, and a
-//! new password does not end it.
+//! users and roles, before it passes on any later event. A stream outlives its token, but not its password.
 
 use crate::shared::Shared;
 use crate::shared::caller::{Credentials, stream_principal};
@@ -96,15 +95,16 @@ impl WatchPermissions {
         self.next.is_none() && shared.node.is_current_weak_auth(&self.auth)
     }
 
-    /// Checks some watchers if users or roles have changed. Returns whether all are checked.
+    /// Checks some watchers if users or roles have changed. Returns whether all are checked, or fails if the stream
+    /// must end.
     pub fn recheck(
         &mut self,
         shared: &Shared,
         credentials: &Credentials,
         control: &watch::WatchSender,
-    ) -> bool {
+    ) -> Result<bool, Status> {
         if self.is_current(shared) {
-            return true;
+            return Ok(true);
         }
         let auth = shared.node.auth();
         if !std::ptr::eq(Arc::as_ptr(&auth), self.auth.as_ptr()) {
@@ -112,12 +112,15 @@ impl WatchPermissions {
             self.next = Some(i64::MIN);
         }
         let Some(from) = self.next.take() else {
-            return true;
+            return Ok(true);
         };
         if !auth.is_enabled() {
-            return true;
+            return Ok(true);
         }
         let user = self.user(shared, credentials);
+        if let Ok(user) = &user {
+            shared.check_password(&auth, credentials, user)?;
+        }
         let principal = user
             .as_ref()
             .map_err(Status::clone)
@@ -126,7 +129,7 @@ impl WatchPermissions {
             .as_ref()
             .is_ok_and(|principal| auth.is_root(principal.user))
         {
-            return true;
+            return Ok(true);
         }
         let watchers = control.watchers(from, BATCH);
         for (watch_id, range) in &watchers {
@@ -143,7 +146,7 @@ impl WatchPermissions {
             .last()
             .filter(|_| watchers.len() == BATCH)
             .and_then(|(last, _)| last.checked_add(1));
-        self.next.is_none()
+        Ok(self.next.is_none())
     }
 
     /// Returns whether the client must not get a response, because its watcher was canceled.

@@ -61,8 +61,8 @@ pub(crate) fn is_status_login(headers: &http::HeaderMap) -> bool {
         .is_some_and(|value| value == "true")
 }
 
-/// Returns the principal for checking an open stream or a waiting call again. These outlive their token and a change of the
-/// password, but not their user, even if the name is used again.
+/// Returns the principal for checking an open stream or a waiting call again. These outlive their token, but not their user,
+/// even if the name is used again. [`Shared::check_password`] covers their password.
 pub(crate) fn stream_principal<'a>(auth: &AuthSnapshot, caller: &'a Caller) -> Result<Principal<'a>, Status> {
     let user = caller.username.as_str();
     let admitted = Principal {

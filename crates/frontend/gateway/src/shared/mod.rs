@@ -8,6 +8,7 @@ pub(crate) mod library;
 pub(crate) mod metrics;
 pub(crate) mod monitoring;
 pub(crate) mod opening;
+pub(crate) mod password_changes;
 #[cfg(feature = "console")]
 pub(crate) mod preview_queue;
 #[cfg(feature = "console")]
@@ -65,6 +66,7 @@ pub(crate) struct Shared {
     pub previews: preview_queue::PreviewQueue,
     pub(crate) monitor: Arc<Monitor>,
     pub(crate) load: attribution::LoadMeter,
+    pub(crate) password_changes: password_changes::PasswordChanges,
     pub slow_requests: SlowRequests,
     /// `None` unless clients have limits, or requests are recorded.
     pub accounting: Option<Accounting>,

@@ -229,3 +229,83 @@ async fn root_sees_who_was_denied_which_keys_on_every_path() {
     }
     server.stop().await;
 }
+
+/// Fault: a leaked password keeps a stream, or receives what is written after its change.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_changed_password_ends_its_streams_and_no_others() {
+    let server = Server::start().await;
+    enable_auth(&server).await;
+    let mut client = root(&server).await;
+    let lease = client.lease_grant(600, None).await.unwrap().id();
+    // The key is a/1, in the election a.
+    let request = json!({ "create_request": { "key": "YS8x" }, "name": "YQ==", "ID": lease });
+    let open = async |user| {
+        let (token, mut streams) = (token(&server, user).await, Vec::new());
+        for method in [Rpc::Watch, Rpc::Observe, Rpc::LeaseKeepAlive] {
+            for path in paths(method) {
+                let mut responses = call(&server, *path, method, &request, Some(&token)).await;
+                within(responses.next()).await.unwrap().unwrap();
+                streams.push((method, responses));
+            }
+        }
+        streams
+    };
+    for is_idle in [true, false] {
+        client.put("a/1", "old", None).await.unwrap();
+        let (leaked, others) = (open("ada").await, open("root").await);
+        client.user_change_password("ada", "ada's").await.unwrap();
+        if !is_idle {
+            client.put("a/1", "secret", None).await.unwrap();
+        }
+        for (method, mut responses) in leaked {
+            let failure = within(responses.next()).await.unwrap().unwrap_err();
+            assert_eq!(
+                failure.message,
+                Rejection::InvalidAuthToken.message(),
+                "{method:?}"
+            );
+        }
+        let renewed = open("ada").await;
+        client.put("a/1", "new", None).await.unwrap();
+        for (method, mut responses) in others.into_iter().chain(renewed) {
+            if method != Rpc::LeaseKeepAlive {
+                within(responses.next()).await.unwrap().unwrap();
+            }
+        }
+    }
+    server.stop().await;
+}
+
+/// Fault: a leaked password gets a lock, or its key blocks the queue for as long as the lease lives.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_changed_password_leaves_the_queue_of_a_lock() {
+    let server = Server::start().await;
+    enable_auth(&server).await;
+    let mut client = root(&server).await;
+    let queued = async |client: &mut etcd_client::Client| {
+        let options = etcd_client::GetOptions::new().with_prefix();
+        client.get("a/", Some(options)).await.unwrap().count()
+    };
+    for (method, is_released) in [
+        (Rpc::Lock, false),
+        (Rpc::Lock, true),
+        (Rpc::Campaign, false),
+        (Rpc::Campaign, true),
+    ] {
+        client.put("a/holder", "", None).await.unwrap();
+        let (ada, request) = (token(&server, "ada").await, json!({ "name": "YQ==" }));
+        let waiting =
+            async { first_error(call(&server, Path::Json, method, &request, Some(&ada)).await).await };
+        let change = async {
+            while queued(&mut client).await < 2 {}
+            client.user_change_password("ada", "ada's").await.unwrap();
+            if is_released {
+                client.delete("a/holder", None).await.unwrap();
+            }
+        };
+        let (failure, ()) = within(futures::future::join(waiting, change)).await;
+        assert_eq!(failure.unwrap().message, Rejection::InvalidAuthToken.message());
+        assert_eq!(queued(&mut client).await, i64::from(!is_released));
+    }
+    server.stop().await;
+}

@@ -187,7 +187,8 @@ async fn watchers_are_canceled_when_their_user_loses_the_permission() {
         other.push(watch_as(&server, Some(&token(&server, "root").await)).await);
     }
     // Changes that leave the permission do not end a watch.
-    client.user_change_password("ada", "new").await.unwrap();
+    client.user_add("other", "other's", None).await.unwrap();
+    client.user_change_password("other", "new").await.unwrap();
     client.role_add("unrelated").await.unwrap();
     client.put("a/1", "1", None).await.unwrap();
     for (_, responses) in ada.iter_mut().chain(&mut other) {

@@ -330,7 +330,7 @@ async fn writes_count_for_the_quota_of_their_prefix() {
     server.stop().await;
 }
 
-/// Fault: a stream keeps delivering values after its user has lost the permission.
+/// Fault: a stream keeps delivering values after its user has lost the permission, or got a new password.
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_end_when_their_user_loses_the_permission() {
     let endless = |out: &mut dyn std::io::Write| loop {
@@ -372,13 +372,16 @@ async fn streams_end_when_their_user_loses_the_permission() {
         let mut responses = call(&server, path, method, &request, Some(&ada)).await;
         within(responses.next()).await.unwrap().unwrap();
 
-        // This invalidates the token, but leaves the permission.
+        let of_old_password = responses;
         root.user_change_password("ada", "ada's").await.unwrap();
-        apply(&server, put("b/election/1", 1)).await.unwrap();
-        let next = within(responses.next()).await.unwrap();
-        assert!(
-            next.is_ok(),
-            "{method:?} {path:?} has ended after a change of the password"
+        let ada = login(&server, "ada").await;
+        let mut responses = call(&server, path, method, &request, Some(&ada)).await;
+        within(responses.next()).await.unwrap().unwrap();
+        let error = within(last_error(of_old_password)).await.unwrap().message;
+        assert_eq!(
+            error,
+            Rejection::InvalidAuthToken.message(),
+            "{method:?} {path:?}"
         );
 
         let revoke = pb::AuthUserRevokeRoleRequest { name, role };
