@@ -15,6 +15,8 @@ pub struct Client {
     /// Names for ALPN.
     protocols: Vec<Vec<u8>>,
     config: OnceLock<Arc<ReloadingConfig<ClientConfig>>>,
+    /// Has a thread, which most clients do not need.
+    revocations: OnceLock<Revocations>,
 }
 
 impl Client {
@@ -29,6 +31,7 @@ impl Client {
             options,
             protocols: protocols.iter().map(|name| name.as_bytes().to_vec()).collect(),
             config: OnceLock::new(),
+            revocations: OnceLock::new(),
         };
         // Without configured files, there is nothing to check, and the system's many CA certificates may never be
         // needed.
@@ -45,10 +48,15 @@ impl Client {
         Ok(self.loaded()?.current())
     }
 
-    /// Returns the means to end connections whose server certificate is revoked after the handshake.
+    /// Returns the means to end connections whose server certificate loses its trust after the handshake. Call before
+    /// [`Client::config`], so that no change of a file is missed.
     #[doc(hidden)]
     pub fn revocations(&self) -> Result<Revocations, Error> {
-        Ok(self.loaded()?.revocations.clone())
+        if let Some(revocations) = self.revocations.get() {
+            return Ok(revocations.clone());
+        }
+        let made = self.loaded()?.watch_revocations(x509::Purpose::Server)?;
+        Ok(self.revocations.get_or_init(|| made).clone())
     }
 
     /// Returns an error if the configured CA file has no certificate, so that every server would be rejected.

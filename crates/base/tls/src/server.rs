@@ -12,6 +12,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct Server {
     config: Arc<ReloadingConfig<ServerConfig>>,
+    revocations: Revocations,
 }
 
 impl Server {
@@ -32,7 +33,8 @@ impl Server {
                 "no CA is trusted; rejecting all client certificates"
             );
         }
-        Ok(Server { config })
+        let revocations = config.watch_revocations(x509::Purpose::Client)?;
+        Ok(Server { config, revocations })
     }
 
     /// Returns the configuration for the next handshake. Falls back to the last valid one if changed files cannot be
@@ -41,10 +43,10 @@ impl Server {
         self.config.current()
     }
 
-    /// Returns the means to end connections whose client certificate is revoked after the handshake.
+    /// Returns the means to end connections whose client certificate loses its trust after the handshake.
     #[doc(hidden)]
     pub fn revocations(&self) -> Revocations {
-        self.config.revocations.clone()
+        self.revocations.clone()
     }
 }
 

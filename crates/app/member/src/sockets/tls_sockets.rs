@@ -191,7 +191,7 @@ pub struct PeerConnector {
 impl Connector for PeerConnector {
     fn connect(&self, url: Url) -> BoxFuture<'static, io::Result<BoxIo>> {
         let local = self.local;
-        let load = || Ok::<_, tls::Error>((TlsConnector::from(self.tls.config()?), self.tls.revocations()?));
+        let load = || Ok::<_, tls::Error>((self.tls.revocations()?, TlsConnector::from(self.tls.config()?)));
         let connector = url.scheme().ends_with('s').then(load);
         Box::pin(async move {
             let connector = connector.transpose().map_err(io::Error::other)?;
@@ -219,7 +219,7 @@ impl Connector for PeerConnector {
 }
 
 async fn connect_tls<S>(
-    (connector, revocations): (TlsConnector, Revocations),
+    (revocations, connector): (Revocations, TlsConnector),
     name: ServerName<'static>,
     stream: S,
     to: Option<SocketAddr>,

@@ -8,7 +8,7 @@ use crate::{Error, KeyPairPaths, Options, Revocations, files};
 use rustls::sign::CertifiedKey;
 use std::path::PathBuf;
 use std::sync::Arc;
-use x509::TrustedRoots;
+use x509::{Purpose, TrustedRoots};
 
 /// The files that one side uses.
 #[derive(Debug)]
@@ -34,7 +34,6 @@ type Build<C> = Box<dyn Fn(Material) -> Result<C, Error> + Send + Sync>;
 pub(crate) struct ReloadingConfig<C> {
     loader: Loader<C>,
     loaded: FileReloader<Loaded<C>>,
-    pub revocations: Revocations,
 }
 
 struct Loader<C> {
@@ -72,13 +71,7 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
             build,
         };
         let loaded = FileReloader::new(watched, || loader.load())?;
-        let enforced = loader.policy.crl.clone().filter(|_| loader.sources.verifies);
-        let revocations = enforced.map(Revocations::watch).transpose()?.unwrap_or_default();
-        let config = Arc::new(ReloadingConfig {
-            loader,
-            loaded,
-            revocations,
-        });
+        let config = Arc::new(ReloadingConfig { loader, loaded });
         expiry::register(&config);
         Ok(config)
     }
@@ -93,6 +86,15 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
             self.loaded.last()
         });
         Arc::clone(&loaded.config)
+    }
+
+    /// Starts to follow the files that can end open connections. `purpose` is the role of the other side.
+    pub(crate) fn watch_revocations(&self, purpose: Purpose) -> Result<Revocations, Error> {
+        let Loader { sources, policy, .. } = &self.loader;
+        if !sources.verifies {
+            return Ok(Revocations::default());
+        }
+        Revocations::watch(policy.crl.clone(), sources.trusted_ca.as_deref(), purpose)
     }
 
     /// Returns an error if every certificate of the other side is rejected for lack of a CA.

@@ -1,37 +1,41 @@
-//! Ends open connections when a certificate that they presented is revoked.
+//! Ends open connections when a certificate that they presented is revoked, or its CA is removed.
 //!
-//! A thread looks at the revocation file once a second, and compares a changed one with all connections. A connection
-//! only reads a flag, so its requests cost the same with any list. It ends below the protocols, which all handle a broken
-//! connection already.
+//! A thread looks at the revocation file and the CA file once a second, and compares a changed one with all connections.
+//! A connection only reads a flag, so its requests cost the same with any list. It ends below the protocols, which all
+//! handle a broken connection already.
 
 mod stream;
+mod trusted_cas;
 
 pub use stream::RevocableStream;
 
 use crate::Error;
-use crate::verify::crl::{Crl, Lists, serial};
+use crate::verify::crl::{Crl, serial};
 use parking_lot::Mutex;
 use rustls::CommonState;
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use stream::Signal;
-use x509::Certificate;
+use trusted_cas::TrustedCas;
+use x509::{Certificate, Date, Purpose};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The open connections of one server or client. The default is for those without a revocation list.
+/// The open connections of one server or client. The default is for those without a revocation list or a CA file.
 #[derive(Clone, Debug, Default)]
 pub struct Revocations(Option<Arc<Registry>>);
 
 #[derive(Debug)]
 struct Registry {
-    crl: Arc<Crl>,
+    crl: Option<Arc<Crl>>,
+    cas: Option<TrustedCas>,
     connections: Mutex<BTreeMap<u64, Arc<Connection>>>,
     next_id: AtomicU64,
     /// Ends the thread when it is dropped.
@@ -43,6 +47,7 @@ struct Connection {
     chain: Vec<Presented>,
     /// `None` for a Unix socket.
     remote: Option<SocketAddr>,
+    handshake: Date,
     signal: Signal,
 }
 
@@ -64,14 +69,25 @@ struct Registration {
 }
 
 impl Revocations {
-    /// Starts the thread, which ends with the last clone and the last connection.
-    pub(crate) fn watch(crl: Arc<Crl>) -> Result<Revocations, Error> {
-        // The installer of `quorateutl setup` looks for this name, to find out whether a member needs a restart.
-        let file = crl.path.file_name().unwrap_or_default().to_string_lossy();
-        let name = format!("crl:{}", file.replace('\0', ""));
+    /// Starts the thread, which ends with the last clone and the last connection. `purpose` is the role of the other side.
+    pub(crate) fn watch(
+        crl: Option<Arc<Crl>>,
+        ca_file: Option<&Path>,
+        purpose: Purpose,
+    ) -> Result<Revocations, Error> {
+        let name = match (&crl, ca_file) {
+            // The installer of `quorateutl setup` looks for this name, to find out whether a member needs a restart.
+            (Some(crl), _) => {
+                let file = crl.path.file_name().unwrap_or_default().to_string_lossy();
+                format!("crl:{}", file.replace('\0', ""))
+            }
+            (None, Some(_)) => "trusted-cas".to_owned(),
+            (None, None) => return Ok(Revocations(None)),
+        };
         let (alive, dropped) = mpsc::channel();
         let registry = Arc::new(Registry {
             crl,
+            cas: ca_file.map(|path| TrustedCas::open(path, purpose)).transpose()?,
             connections: Mutex::default(),
             next_id: AtomicU64::new(0),
             _alive: alive,
@@ -84,7 +100,8 @@ impl Revocations {
         Ok(Revocations(Some(registry)))
     }
 
-    /// Wraps a stream whose handshake is complete, so that it fails once a certificate of the other side is revoked.
+    /// Wraps a stream whose handshake is complete, so that it fails once a certificate of the other side is revoked, or
+    /// no longer has a trusted CA.
     pub fn guard<S>(
         &self,
         stream: S,
@@ -103,45 +120,52 @@ fn follow_file(registry: &Weak<Registry>, dropped: &Receiver<Infallible>) {
     while dropped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout)
         && let Some(registry) = registry.upgrade()
     {
-        let current = registry.crl.current();
-        if was_readable && let Err(error) = &current {
-            tracing::warn!(
-                error = error.to_string(),
-                "cannot read the certificate revocation list; keeping open connections, and rejecting new ones"
-            );
+        let mut has_changed = registry.cas.as_ref().is_some_and(TrustedCas::update);
+        if let Some(crl) = &registry.crl {
+            let current = crl.current();
+            if was_readable && let Err(error) = &current {
+                tracing::warn!(
+                    error = error.to_string(),
+                    "cannot read the certificate revocation list; keeping open connections, and rejecting new ones"
+                );
+            }
+            was_readable = current.is_ok();
+            // A handshake may have read a new list just before the file became unreadable.
+            let lists = Arc::downgrade(&crl.last());
+            has_changed |= !enforced.ptr_eq(&lists);
+            enforced = lists;
         }
-        was_readable = current.is_ok();
-        // A handshake may have read a new list just before the file became unreadable.
-        let lists = registry.crl.last();
-        if !enforced.ptr_eq(&Arc::downgrade(&lists)) {
+        if has_changed {
             let connections: Vec<_> = registry.connections.lock().values().cloned().collect();
             for connection in connections {
-                registry.enforce(&lists, &connection);
+                registry.enforce(&connection);
             }
-            enforced = Arc::downgrade(&lists);
         }
     }
 }
 
 impl Registry {
     fn register(self: &Arc<Self>, chain: &[CertificateDer<'_>], remote: Option<SocketAddr>) -> Registration {
-        let lists = self.crl.last();
+        let lists = self.crl.as_ref().map(|crl| crl.last());
         let presented = |der: &CertificateDer<'_>| {
             let certificate = Certificate::from_der_tolerantly(der).ok()?;
             Some(Presented {
                 der: der.clone().into_owned(),
-                had_own_list: lists.has_issuer_of(&certificate),
+                had_own_list: lists
+                    .as_ref()
+                    .is_some_and(|lists| lists.has_issuer_of(&certificate)),
             })
         };
         let connection = Arc::new(Connection {
             chain: chain.iter().filter_map(presented).collect(),
             remote,
+            handshake: trusted_cas::now(),
             signal: Signal::default(),
         });
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         self.connections.lock().insert(id, Arc::clone(&connection));
-        // The thread may have enforced a new list since the handshake checked the certificates.
-        self.enforce(&self.crl.last(), &connection);
+        // The thread may have enforced a new file since the handshake checked the certificates.
+        self.enforce(&connection);
         Registration {
             registry: Arc::clone(self),
             id,
@@ -149,25 +173,49 @@ impl Registry {
         }
     }
 
-    fn enforce(&self, lists: &Lists, connection: &Connection) {
-        let revoked = connection.chain.iter().find_map(|presented| {
-            let certificate = Certificate::from_der_tolerantly(&presented.der).ok()?;
-            Some(certificate).filter(|certificate| lists.revokes(certificate, presented.had_own_list))
-        });
-        if let Some(certificate) = revoked
-            && connection.signal.revoke()
-        {
-            let remote = connection
-                .remote
-                .map(|remote| SocketAddr::new(remote.ip().to_canonical(), remote.port()).to_string());
-            tracing::warn!(
-                "remote-addr" = remote.as_deref().unwrap_or("unix"),
-                serial = serial(&certificate),
-                "common-name" = certificate.common_name().unwrap_or_default(),
-                path = %self.crl.path.display(),
-                "closed connection because its certificate was revoked"
-            );
+    fn enforce(&self, connection: &Connection) {
+        let parse = |presented: &Presented| Certificate::from_der_tolerantly(&presented.der).ok();
+        if let Some(crl) = &self.crl {
+            let lists = crl.last();
+            let revoked = connection.chain.iter().find_map(|presented| {
+                parse(presented).filter(|certificate| lists.revokes(certificate, presented.had_own_list))
+            });
+            if let Some(certificate) = revoked {
+                return connection.close(
+                    &certificate,
+                    &crl.path,
+                    "closed connection because its certificate was revoked",
+                );
+            }
         }
+        if let Some(cas) = &self.cas
+            && cas.distrusts(
+                || connection.chain.iter().filter_map(parse).collect(),
+                connection.handshake,
+            )
+            && let Some(leaf) = connection.chain.first().and_then(parse)
+        {
+            connection.close(&leaf, &cas.path, "closed connection because its CA was removed");
+        }
+    }
+}
+
+impl Connection {
+    /// Logs `message` unless the connection is closed already. `path` is the file that rejects the certificate.
+    fn close(&self, certificate: &Certificate, path: &Path, message: &str) {
+        if !self.signal.revoke() {
+            return;
+        }
+        let remote = self
+            .remote
+            .map(|remote| SocketAddr::new(remote.ip().to_canonical(), remote.port()).to_string());
+        tracing::warn!(
+            "remote-addr" = remote.as_deref().unwrap_or("unix"),
+            serial = serial(certificate),
+            "common-name" = certificate.common_name().unwrap_or_default(),
+            path = %path.display(),
+            "{message}"
+        );
     }
 }
 

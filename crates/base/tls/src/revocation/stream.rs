@@ -45,7 +45,7 @@ impl Signal {
 #[derive(Debug)]
 pub struct RevocableStream<S> {
     stream: S,
-    /// `None` without a list or a certificate.
+    /// `None` without a file to follow or a certificate.
     registration: Option<Registration>,
 }
 

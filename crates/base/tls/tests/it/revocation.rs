@@ -184,3 +184,43 @@ async fn a_damaged_or_half_written_list_ends_no_valid_connection() {
     assert!(is_aborted(async move { witness.read_u8().await }).await);
     assert!(works(&mut valid).await);
 }
+
+/// Fault: a leaked CA keeps its connections, or a change of the file ends those of another CA.
+#[tokio::test]
+async fn a_removed_ca_ends_its_connections_in_both_directions_and_no_others() {
+    let (authority, leaked) = (TestCa::new(), TestCa::named("leaked", |_| {}));
+    let [kept_pem, leaked_pem] = [&authority, &leaked].map(|ca| std::fs::read(ca.file()).unwrap());
+    let file = authority.dir.path().join("bundle.pem");
+    std::fs::write(&file, [&kept_pem[..], &leaked_pem].concat()).unwrap();
+    let trusting = |pair| Options {
+        certificate: Some(pair),
+        trusted_ca: Some(file.clone()),
+        ..Options::default()
+    };
+    let server = Server::new(trusting(authority.issue(&leaf(SERVER_SERIAL)))).unwrap();
+    let test = Test { authority, server };
+    let mut kept = test.connect(1).await;
+    let mut removed = test.connect_with(leaked.issue(&leaf(2))).await;
+    let (late, near) = test.handshake(test.config(leaked.issue(&leaf(3)))).await.unwrap();
+
+    let client = Client::new(trusting(test.authority.issue(&leaf(4)))).unwrap();
+    let revocations = client.revocations().unwrap();
+    let impostor = Test {
+        server: Server::new(trusting(leaked.issue(&leaf(5)))).unwrap(),
+        authority: leaked,
+    };
+    let (_far, outgoing) = impostor.handshake(client.config().unwrap()).await.unwrap();
+    let mut outgoing = revocations.guard(outgoing, |stream| stream.get_ref().1, None);
+
+    std::fs::write(&file, "").unwrap();
+    // Nothing signals that the file was read, so a slow machine may skip this case.
+    tokio::time::sleep(Duration::from_millis(2200)).await;
+    assert!(works(&mut removed).await);
+
+    std::fs::write(&file, kept_pem).unwrap();
+    let (mut accepted, _near) = removed;
+    assert!(is_aborted(async move { accepted.read_u8().await }).await);
+    assert!(is_aborted(async move { outgoing.read_u8().await }).await);
+    assert!(!works(&mut (test.guard(late), near)).await);
+    assert!(works(&mut kept).await && works(&mut test.connect(6).await).await);
+}
