@@ -144,7 +144,9 @@ async fn serve(options: Options) -> Result<(), String> {
         false => options.retry_delay,
     };
     ServiceManager::from_environment().ready(&format!("forwarding {}", options.listen));
-    Arc::new(TcpProxy::new(endpoints, delay)).run(listener).await;
+    Arc::new(TcpProxy::new(endpoints, delay))
+        .run(listener, member::system_memory::available())
+        .await;
     Ok(())
 }
 

@@ -7,11 +7,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
 use tracing::{info, warn};
 
 /// Timeout for connecting to an endpoint. etcd has none: a host that drops packets would block a client for minutes
 /// while other endpoints are available.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Memory for each connection, of which its two buffers take 16 KiB. The rest is for the kernel.
+const CONNECTION_BYTES: usize = 32 << 10;
 
 /// Endpoints and their state.
 pub struct TcpProxy {
@@ -42,8 +46,8 @@ impl TcpProxy {
         }
     }
 
-    /// Serves a listener; never returns.
-    pub async fn run(self: Arc<Self>, listener: TcpListener) {
+    /// Serves a listener; never returns. Connections for which `memory_bytes` has no room wait in the kernel.
+    pub async fn run(self: Arc<Self>, listener: TcpListener, memory_bytes: usize) {
         let endpoints: Vec<String> = self
             .remotes
             .iter()
@@ -51,9 +55,15 @@ impl TcpProxy {
             .collect();
         info!(?endpoints, "ready to proxy client requests");
         tokio::spawn(self.clone().reactivate());
+        let slots = Arc::new(Semaphore::new((memory_bytes / CONNECTION_BYTES).max(1)));
         loop {
+            let slot = Arc::clone(&slots).acquire_owned().await;
             let (client, _) = net::accept("client", || listener.accept()).await;
-            tokio::spawn(self.clone().serve(client));
+            let proxy = self.clone();
+            tokio::spawn(async move {
+                proxy.serve(client).await;
+                drop(slot);
+            });
         }
     }
 
@@ -216,7 +226,8 @@ mod tests {
         ));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let running = tokio::spawn(proxy.clone().run(listener));
+        // Room for one connection, so each must return its slot.
+        let running = tokio::spawn(proxy.clone().run(listener, CONNECTION_BYTES));
         let ask = || async move {
             let mut answer = String::new();
             let mut client = TcpStream::connect(address).await.unwrap();

@@ -1,5 +1,6 @@
 //! Listeners and the connections they accept.
 
+use crate::transport::handshake_memory::{HandshakeMemory, MeteredSocket};
 use admission::client_identity::CertificateName;
 use rustix::net::{RecvFlags, sockopt};
 use std::future::Future;
@@ -137,6 +138,19 @@ pub enum Socket {
     Unix(UnixStream),
     /// TLS.
     Secured(Box<dyn Stream>),
+    /// A socket for a TLS handshake.
+    Metered(Box<MeteredSocket>),
+}
+
+impl Socket {
+    /// Returns the address of the client, unless this is a Unix socket or the handshake is over.
+    pub fn peer_addr(&self) -> Option<SocketAddr> {
+        match self {
+            Socket::Tcp(stream) => stream.peer_addr().ok(),
+            Socket::Metered(metered) => metered.socket.peer_addr(),
+            Socket::Unix(_) | Socket::Secured(_) => None,
+        }
+    }
 }
 
 /// An accepted socket that is not registered with a runtime yet.
@@ -205,7 +219,11 @@ const TLS_HANDSHAKE: u8 = 0x16;
 
 impl Handshake {
     /// Performs the handshake, if there is one. Returns the connection and the result; `None` for plain text.
-    pub async fn perform(self, socket: Socket) -> io::Result<(Socket, Option<ClientCertificate>)> {
+    pub async fn perform(
+        self,
+        socket: Socket,
+        memory: &Arc<HandshakeMemory>,
+    ) -> io::Result<(Socket, Option<ClientCertificate>)> {
         let secure = match self {
             Handshake::None => return Ok((socket, None)),
             Handshake::Required(secure) => secure,
@@ -213,7 +231,7 @@ impl Handshake {
                 let first = match &socket {
                     Socket::Tcp(stream) => peek_tcp(stream).await?,
                     Socket::Unix(stream) => peek_unix(stream).await?,
-                    Socket::Secured(_) => None,
+                    Socket::Secured(_) | Socket::Metered(_) => None,
                 };
                 if first != Some(TLS_HANDSHAKE) {
                     return Ok((socket, None));
@@ -221,7 +239,7 @@ impl Handshake {
                 secure
             }
         };
-        let secured = secure.handshake(socket).await?;
+        let secured = secure.handshake(memory.meter(socket)).await?;
         let name = secured.common_name.filter(|name| !name.is_empty());
         let certificate = ClientCertificate {
             name: name.map(|name| CertificateName(name.into())),
@@ -253,17 +271,24 @@ pub(crate) struct ClientCertificate {
 
 macro_rules! each {
     ($self:ident, $stream:ident => $call:expr) => {
+        each!($self, $stream => $call, metered => &mut metered.socket)
+    };
+    ($self:ident, $stream:ident => $call:expr, $metered:ident => $inner:expr) => {
         match $self.get_mut() {
             Socket::Tcp($stream) => $call,
             Socket::Unix($stream) => $call,
             Socket::Secured($stream) => $call,
+            Socket::Metered($metered) => {
+                let $stream = $inner;
+                $call
+            }
         }
     };
 }
 
 impl AsyncRead for Socket {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        each!(self, stream => Pin::new(stream).poll_read(cx, buf))
+        each!(self, stream => Pin::new(stream).poll_read(cx, buf), metered => metered)
     }
 }
 
@@ -285,6 +310,7 @@ impl AsyncWrite for Socket {
             Socket::Tcp(stream) => stream.is_write_vectored(),
             Socket::Unix(stream) => stream.is_write_vectored(),
             Socket::Secured(stream) => stream.is_write_vectored(),
+            Socket::Metered(metered) => metered.socket.is_write_vectored(),
         }
     }
 

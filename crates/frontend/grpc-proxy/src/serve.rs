@@ -122,10 +122,7 @@ struct Handshakes(Arc<tls::Server>);
 
 impl Secure for Handshakes {
     fn handshake(&self, socket: Socket) -> Pin<Box<dyn Future<Output = io::Result<TlsConnection>> + Send>> {
-        let from = match &socket {
-            Socket::Tcp(stream) => stream.peer_addr().ok(),
-            Socket::Unix(_) | Socket::Secured(_) => None,
-        };
+        let from = socket.peer_addr();
         let handshake = TlsAcceptor::from(self.0.config()).accept(socket);
         let revocations = self.0.revocations();
         Box::pin(async move {

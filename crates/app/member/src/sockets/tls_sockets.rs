@@ -33,10 +33,7 @@ impl Secure for ClientTlsAcceptor {
     fn handshake(&self, socket: Socket) -> Pin<Box<dyn Future<Output = io::Result<TlsConnection>> + Send>> {
         let acceptor = TlsAcceptor::from(self.0.config());
         let revocations = self.0.revocations();
-        let from = match &socket {
-            Socket::Tcp(stream) => stream.peer_addr().ok(),
-            Socket::Unix(_) | Socket::Secured(_) => None,
-        };
+        let from = socket.peer_addr();
         Box::pin(async move {
             let stream = accept(acceptor, socket, &revocations, from).await?;
             let certificate = stream

@@ -24,6 +24,28 @@ pub(super) enum Data<'a> {
 }
 
 impl Connection {
+    /// Returns the memory of the headers that no event has announced: an incomplete block, and heads that wait for their
+    /// message.
+    #[inline]
+    pub fn unannounced_bytes(&self) -> usize {
+        self.held_memory
+            + self
+                .partial_block
+                .as_ref()
+                .map_or(0, |block| block.bytes.capacity())
+    }
+
+    /// Refuses the requests whose heads wait for their message. The client can repeat them.
+    pub fn refuse_unannounced(&mut self) {
+        let held = self
+            .streams
+            .iter_mut()
+            .filter(|(_, stream)| stream.held.is_some());
+        for stream in Vec::from_iter(held.map(|(id, _)| id)) {
+            self.reset(stream, Reason::REFUSED_STREAM);
+        }
+    }
+
     pub(super) fn headers(&mut self, header: &FrameHeader, payload: &[u8]) -> Result<'static> {
         if header.stream.is_multiple_of(2) {
             return Err(Error::protocol("HEADERS on a stream that a client cannot open"));

@@ -19,6 +19,7 @@ use crate::http::message;
 use crate::messages::request_body::RequestSource;
 use crate::shared::caller::{ANONYMOUS_BYTES_MAX, Credentials};
 use crate::transport::body::client_body::{ClientBody, MESSAGE_TIMEOUT};
+use crate::transport::http1::fragments::Fragments;
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
 use api::methods::{Kind, Rpc};
 use bytes::Bytes;
@@ -41,7 +42,7 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tonic::Status;
 
-type Socket = WebSocketStream<ChargedStream<TokioIo<Upgraded>>>;
+type Socket = WebSocketStream<ChargedStream<Fragments<TokioIo<Upgraded>>>>;
 
 /// Version of the WebSocket protocol.
 const VERSION: &str = "13";
@@ -164,7 +165,8 @@ impl Call {
             .max_message_size(Some(bytes_max))
             .max_frame_size(Some(bytes_max));
         let partial = PartialMessage::new(Arc::clone(&self.connection.client.memory));
-        let stream = ChargedStream::new(TokioIo::new(upgraded), Arc::clone(&partial));
+        let stream = Fragments::new(TokioIo::new(upgraded), bytes_max);
+        let stream = ChargedStream::new(stream, Arc::clone(&partial));
         let socket = Socket::from_raw_socket(stream, Role::Server, Some(config)).await;
         let (sink, messages) = socket.split();
         let requests = Requests {

@@ -6,6 +6,8 @@ use std::fmt;
 /// Incremental scanner for top-level JSON objects. Scans each byte once, regardless of how the body is split.
 pub(super) struct JsonObjectSplitter {
     buffer: BytesMut,
+    /// The most that the allocation of `buffer` has held.
+    peak: usize,
     scanned: usize,
     depth: usize,
     in_string: bool,
@@ -39,6 +41,7 @@ impl JsonObjectSplitter {
     pub fn new(bytes_max: usize) -> JsonObjectSplitter {
         JsonObjectSplitter {
             buffer: BytesMut::new(),
+            peak: 0,
             scanned: 0,
             depth: 0,
             in_string: false,
@@ -53,6 +56,7 @@ impl JsonObjectSplitter {
     pub fn push(&mut self, bytes: &[u8]) {
         if !self.has_ended {
             self.buffer.extend_from_slice(bytes);
+            self.peak = self.peak.max(self.buffer.len());
         }
     }
 
@@ -86,6 +90,10 @@ impl JsonObjectSplitter {
                 _ if self.has_object => (self.buffer, self.has_ended) = (BytesMut::new(), true),
                 _ => return Err(Error::NotAnObject),
             }
+        }
+        // A stream must not keep the memory of its largest object.
+        if self.buffer.len() < self.peak / 2 {
+            (self.buffer, self.peak) = (BytesMut::from(&self.buffer[..]), self.buffer.len());
         }
         Ok(None)
     }

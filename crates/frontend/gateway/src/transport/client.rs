@@ -6,7 +6,7 @@ use crate::backpressure::Backpressure;
 use crate::options::Options;
 use crate::socket::{AllowedProtocols, ClientCertificate};
 use admission::client_identity::{CertificateName, ClientIdentity};
-use admission::memory::{ConnectionMemory, MemoryAccount};
+use admission::memory::{Charge, ConnectionMemory, MemoryAccount};
 use parking_lot::Mutex;
 use rejections::Rejections;
 use std::sync::Arc;
@@ -60,6 +60,8 @@ pub(crate) struct Client {
     /// Delays calls while the client does not read from its socket.
     pub(super) backpressure: Backpressure,
     pub slot: Arc<Slot>,
+    /// For a long chain of certificates.
+    pub(super) _handshake: Option<Charge>,
     /// Counts the connection as open.
     pub(super) _guard: ConnectionGuard,
 }

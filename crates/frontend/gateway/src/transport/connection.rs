@@ -3,12 +3,14 @@
 use super::application::{Application, Handler};
 use super::charged_socket::ChargedSocket;
 use super::client::{Client, ConnectionGuard, Phase, Transport};
+use super::handshake_memory::HandshakeMemory;
 use super::protocol::{self, Protocol};
 use super::slots::Slot;
 use super::{http1, http2, refusal};
 use crate::backpressure::Backpressure;
 use crate::socket::{Accepted, AllowedProtocols, ClientCertificate, Handshake, Socket};
 use admission::client_identity::ClientIdentity;
+use admission::memory::{Charge, ConnectionMemory};
 use net::SendQueue;
 use rejections::Port;
 use std::io;
@@ -37,12 +39,13 @@ pub(super) async fn connection<A: Application>(
 ) {
     let from = accepted.socket.from();
     let ip = accepted.socket.client();
-    let (socket, queue, certificate) = match Box::pin(secure(accepted.socket, accepted.handshake)).await {
+    let memory = transport.memory.connect(ip);
+    let secured = Box::pin(secure(accepted.socket, accepted.handshake, &memory)).await;
+    let (socket, queue, certificate, handshake) = match secured {
         Ok(secured) => secured,
         Err(error) => return transport.rejections.record_handshake(Port::Client, &from, &error),
     };
     let mut phase = transport.phase.subscribe();
-    let memory = transport.memory.connect(ip);
     let name = certificate
         .as_ref()
         .and_then(|certificate| certificate.name.as_ref());
@@ -55,6 +58,7 @@ pub(super) async fn connection<A: Application>(
         memory,
         backpressure: Backpressure::default(),
         slot: accepted.slot,
+        _handshake: handshake,
         _guard: accepted.guard,
     });
     let handler = Arc::new(application.connect(Arc::clone(&client)));
@@ -89,13 +93,23 @@ pub(super) async fn connection<A: Application>(
 async fn secure(
     socket: Accepted,
     handshake: Handshake,
-) -> io::Result<(Socket, Option<SendQueue>, Option<ClientCertificate>)> {
+    memory: &Arc<ConnectionMemory>,
+) -> io::Result<(
+    Socket,
+    Option<SendQueue>,
+    Option<ClientCertificate>,
+    Option<Charge>,
+)> {
     let socket = socket.into_socket()?;
     let queue = match &socket {
         Socket::Tcp(stream) => Some(SendQueue::of(stream)),
-        Socket::Unix(_) | Socket::Secured(_) => None,
+        Socket::Unix(_) | Socket::Secured(_) | Socket::Metered(_) => None,
     };
     queue.iter().for_each(SendQueue::limit_unsent);
-    let (socket, certificate) = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake.perform(socket)).await??;
-    Ok((socket, queue, certificate))
+    let received = HandshakeMemory::new(memory);
+    let (socket, certificate) = tokio::select! {
+        secured = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake.perform(socket, &received)) => secured??,
+        () = memory.evicted() => return Err(io::Error::other("other clients need the memory of this handshake")),
+    };
+    Ok((socket, queue, certificate, received.finish()))
 }

@@ -18,6 +18,9 @@ use tonic::Status;
 
 type Waiting = BoxFuture<'static, Result<(Charge, Frame<Bytes>), Status>>;
 
+/// A charge that never ends makes a connection look stalled, so the buffer for shorter messages of a stream has none.
+const KEPT_BYTES_FREE: usize = 16 << 10;
+
 /// The request messages of a call. Charges and decompresses them, and rejects messages that are too large or too slow.
 pub(crate) struct LimitedBody<B> {
     source: B,
@@ -34,9 +37,11 @@ pub(crate) struct LimitedBody<B> {
     /// Set while a message has been received in part.
     deadline: Option<Pin<Box<Sleep>>>,
     decompressor: Option<Box<Decompressor>>,
-    /// Length of the longest message of the decompressor. It stays charged: the handler of a stream keeps its buffer, and
-    /// a few bytes can have made it grow.
-    decompressed: usize,
+    /// Length of the longest message of the decompressor, or of a large one in a stream. It stays charged: the handler of
+    /// a stream keeps its buffer.
+    longest: usize,
+    /// Data of a stream that has not been passed on.
+    rest: Option<Bytes>,
     /// Memory of the decompressor while it pauses.
     paused: usize,
     /// Set while the request waits for memory. Yields the frame that did not fit.
@@ -65,7 +70,8 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
             is_unread: false,
             deadline: None,
             decompressor: Decompressor::take(headers),
-            decompressed: 0,
+            longest: 0,
+            rest: None,
             paused: 0,
             waiting: None,
             prepaid: 0,
@@ -124,7 +130,7 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
         loop {
             self.paused = 0;
             let polled = decompressor.poll_next(cx, self.bytes_max, |len| {
-                self.decompressed = self.decompressed.max(len);
+                self.longest = self.longest.max(len);
                 self.charge_received(0)
             })?;
             let Poll::Ready(message) = polled else {
@@ -151,7 +157,10 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
         if self.waiting.is_some() {
             return self.poll_memory(cx).map(Some);
         }
-        let polled = Pin::new(&mut self.source).poll_frame(cx);
+        let polled = match self.kind {
+            Kind::BidiStream => self.poll_slice(cx),
+            _ => Pin::new(&mut self.source).poll_frame(cx),
+        };
         if polled.is_pending() {
             self.is_unread = false;
             // Has no error: the charge can only become smaller.
@@ -187,6 +196,30 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
         }
     }
 
+    /// Returns the next frame of a stream, in slices. A burst of small messages would make the handler's buffer grow.
+    fn poll_slice(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let mut data = match self.rest.take() {
+            Some(rest) => rest,
+            None => match ready!(Pin::new(&mut self.source).poll_frame(cx)).transpose()?.map(Frame::into_data) {
+                Some(Ok(data)) => data,
+                Some(Err(trailers)) => return Poll::Ready(Some(Ok(trailers))),
+                None => return Poll::Ready(None),
+            },
+        };
+        self.rest = (data.len() > SMALL_BYTES).then(|| data.split_off(SMALL_BYTES));
+        Poll::Ready(Some(Ok(Frame::data(data))))
+    }
+
+    /// Returns the bytes that a stream is charged for besides `longest`, and updates that.
+    fn unhandled_len(&mut self) -> usize {
+        let mut partial = self.frames.partial_len();
+        if partial >= KEPT_BYTES_FREE {
+            self.longest = self.longest.max(partial + SMALL_BYTES);
+            partial = 0;
+        }
+        partial + if self.is_unread { UNREAD_BYTES } else { 0 }
+    }
+
     /// Returns whether the size of the request is known, so that it can wait for that much memory.
     fn can_wait(&self) -> bool {
         self.kind != Kind::BidiStream
@@ -205,13 +238,12 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
     /// only message of other calls stays until [`take_charge`](Self::take_charge).
     fn charge_received(&mut self, len: usize) -> Result<(), Status> {
         let bytes = match self.kind {
-            Kind::BidiStream if self.is_unread => self.frames.partial_len() + UNREAD_BYTES,
-            Kind::BidiStream => self.frames.partial_len(),
+            Kind::BidiStream => self.unhandled_len(),
             _ => self.received + len,
         };
         let has_progressed = bytes / UNREAD_BYTES > self.received / UNREAD_BYTES;
         self.received = bytes;
-        let bytes = bytes.max(self.paused) + self.decompressed;
+        let bytes = bytes.max(self.paused) + self.longest;
         match &self.charge {
             Some(charge) if bytes < self.prepaid => {
                 if has_progressed {
@@ -259,7 +291,7 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> Body for LimitedBody<B> {
     }
 
     fn is_end_stream(&self) -> bool {
-        let is_decompressed = self.decompressor.as_ref().is_none_or(|rest| rest.buffered() == 0);
+        self.rest.is_none() && let is_decompressed = self.decompressor.as_ref().is_none_or(|rest| rest.buffered() == 0);
         self.source.is_end_stream() && self.waiting.is_none() && is_decompressed
     }
 

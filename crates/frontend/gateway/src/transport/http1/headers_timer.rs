@@ -89,7 +89,9 @@ mod tests {
     /// Returns a connection whose first request has been answered.
     async fn connect(full_listeners: &watch::Sender<usize>) -> DuplexStream {
         let (mut client, server) = tokio::io::duplex(1024);
-        let state = Arc::new(ReadState::default());
+        let state = Arc::new(ReadState::new(
+            admission::memory::MemoryAccount::new(0).connect(None),
+        ));
         let socket = Http1Socket::new(REQUEST.to_vec(), server, Arc::clone(&state));
         let respond = |_| async { Ok::<_, String>(http::Response::new(Empty::<&[u8]>::new())) };
         let served = Builder::new()

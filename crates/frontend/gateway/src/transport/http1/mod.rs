@@ -1,6 +1,7 @@
 //! HTTP/1 connections of clients. hyper speaks the protocol. Where it would close a connection that Go's server keeps, this
 //! module keeps it too.
 
+pub(crate) mod fragments;
 mod headers_timer;
 mod socket;
 
@@ -10,7 +11,7 @@ use super::charged_socket::ChargedSocket;
 use super::client::{Client, Phase};
 use super::unsent::Http1Body;
 use headers_timer::{HeadersTimer, IDLE_MIN};
-use http::{Method, Request, Response, header};
+use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body::Body;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -32,14 +33,24 @@ pub(super) async fn serve(
 ) {
     let mut phase = client.transport.phase.subscribe();
     let memory = &client.memory;
-    let state = Arc::new(ReadState::default());
+    let state = Arc::new(ReadState::new(Arc::clone(memory)));
     let socket = Http1Socket::new(received, socket, Arc::clone(&state));
     let service = service_fn(|request: Request<Incoming>| {
         // Other requests are canceled as soon as their client has left: they can write, or wait for a lock.
         if request.method() == Method::GET && !request.headers().contains_key(header::UPGRADE) {
             state.defer_end();
         }
-        async { Ok::<_, Infallible>(handle(client, &*handler, request).await) }
+        let (has_grown, handler) = (state.complete_head(), &*handler);
+        async move {
+            let mut response = handle(client, handler, request).await;
+            // Only that frees the buffer.
+            if has_grown && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+                response
+                    .headers_mut()
+                    .insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
+            Ok::<_, Infallible>(response)
+        }
     });
     let full_listeners = client.transport.full_listeners.subscribe();
     let mut builder = http1::Builder::new();

@@ -9,7 +9,7 @@ use crate::transport::application::Handler;
 use crate::transport::body::client_body::ClientBody;
 use crate::transport::client::Client;
 use crate::transport::content_type::is_call;
-use admission::memory::SMALL_BYTES;
+use admission::memory::{CallCharge, SMALL_BYTES, UNREAD_BYTES};
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use http2::{Head, Reason, StreamId};
@@ -51,6 +51,7 @@ impl<H: Handler> Incoming<'_, H> {
         };
         let awaits_end = body.is_none() && request_end::is_finite(&request);
         let discarded_max = awaits_end.then(|| self.client.transport.options.discarded_bytes_max());
+        let has_more = body.is_none();
         let request = request.map(|()| match body {
             Some(body) => ClientBody::Whole(body),
             None => ClientBody::Http2(RequestStream::new(stream, self.shared, self.state, discarded_max)),
@@ -61,7 +62,7 @@ impl<H: Handler> Incoming<'_, H> {
         self.calls.start(stream, async move {
             if client.backpressure.is_blocked() && is_call(&request) {
                 // Charged while it waits: a client can send thousands of calls without reading.
-                match client.memory.start_call() {
+                match charge_waiting(&client, has_more) {
                     Ok(_charge) => client.backpressure.released().await,
                     // Not even the rejections would be read.
                     Err(_) if client.memory.is_stalled() => return client.memory.evict(),
@@ -69,7 +70,7 @@ impl<H: Handler> Incoming<'_, H> {
                 }
             }
             let is_page = !is_call(&request) && !request.uri().path().starts_with("/v3/");
-            if is_page && Box::pin(wait_for_turn(&client, &shared)).await.is_err() {
+            if is_page && Box::pin(wait_for_turn(&client, &shared, has_more)).await.is_err() {
                 return shared.reset(stream, Reason::REFUSED_STREAM);
             }
             // Boxed, so that a stream does not keep this memory for as long as it lives.
@@ -87,13 +88,26 @@ impl<H: Handler> Incoming<'_, H> {
     }
 }
 
+/// Charges a request that waits for its handler. If its body is incomplete, the client can send a whole window meanwhile.
+fn charge_waiting(client: &Client, has_more: bool) -> Result<CallCharge, tonic::Status> {
+    let mut charge = client.memory.start_call()?;
+    if has_more {
+        charge.add(UNREAD_BYTES)?;
+    }
+    Ok(charge)
+}
+
 /// Lets the thread serve its other connections before each page. A scrape takes milliseconds and needs no login, and one
 /// read can contain thousands.
-async fn wait_for_turn(client: &Client, connection: &SharedConnection) -> Result<(), tonic::Status> {
+async fn wait_for_turn(
+    client: &Client,
+    connection: &SharedConnection,
+    has_more: bool,
+) -> Result<(), tonic::Status> {
     let _turn = match connection.page_turn.try_lock() {
         Ok(turn) => turn,
         Err(_) => {
-            let _charge = client.memory.start_call()?;
+            let _charge = charge_waiting(client, has_more)?;
             connection.page_turn.lock().await
         }
     };

@@ -50,9 +50,38 @@ pub(super) struct Pressure {
     streams: Option<Reached>,
     /// For output that the socket does not take. Without a charge, the connection would never be closed for its memory.
     output: Option<std::sync::Arc<Charge>>,
+    /// For headers that no call has been charged for yet.
+    headers: Option<Charge>,
 }
 
 impl Pressure {
+    /// Call after input has been processed. Closes the connection if there is no memory for its incomplete headers.
+    #[inline]
+    pub(super) fn update_headers(&mut self, client: &Client, http2: &mut http2::Connection) {
+        if http2.unannounced_bytes() >= SMALL_BYTES || self.headers.is_some() {
+            self.charge_headers(client, http2);
+        }
+    }
+
+    #[cold]
+    fn charge_headers(&mut self, client: &Client, http2: &mut http2::Connection) {
+        let mut charge = |bytes| {
+            match &self.headers {
+                _ if bytes < SMALL_BYTES => self.headers = None,
+                Some(charge) => charge.resize(bytes)?,
+                None => self.headers = Some(client.memory.charge(bytes)?),
+            }
+            Ok::<(), tonic::Status>(())
+        };
+        if charge(http2.unannounced_bytes()).is_ok() {
+            return;
+        }
+        http2.refuse_unannounced();
+        if charge(http2.unannounced_bytes()).is_err() {
+            client.memory.evict();
+        }
+    }
+
     /// Call after each attempt to send the output.
     pub(super) fn update(&mut self, client: &Client, http2: &http2::Connection, has_sent: bool) {
         let is_full = http2.open_streams() >= streams_max(client) as usize;

@@ -262,6 +262,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
             }
         };
         let processed = self.input.len() - input.len();
+        self.pressure.update_headers(&self.client, &mut state.http2);
         drop(state);
         drop::<Vec<Call>>(cancelled);
         self.input.drain(..processed);
