@@ -44,6 +44,10 @@ impl LogFile {
         let named = fs::metadata(&self.path).ok();
         let open = self.file.take();
         if named.is_none() && open.is_some() {
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "another program may or may not create the file"
+            )]
             std::thread::sleep(CREATION_TIME);
         }
         let mut open = open.filter(|open| named.as_ref().map(id) == Some(open.id));

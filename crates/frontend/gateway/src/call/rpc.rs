@@ -99,25 +99,13 @@ async fn call_method(
     method: Rpc,
     request: Request<RequestSource>,
 ) -> Response<ResponseBody> {
-    let rpc_thread = &connection.rpc_thread;
-    let memory = &connection.client.memory;
+    let (rpc_thread, client) = (&connection.rpc_thread, &connection.client);
     if !rpc_thread.shared.opening.is_open() && !precedes_quorum(method, request.headers()) {
-        let agent = request
-            .headers()
-            .get(http::header::USER_AGENT)
-            .and_then(|agent| agent.to_str().ok());
-        let agent = agent.filter(|_| matches!(request.body(), RequestSource::Wire(_)));
+        let agent = grpc_agent(&request);
         if let Err(status) = Box::pin(connection.wait_until_open(agent)).await {
             let call = RpcMetricsGuard::start(Arc::clone(rpc_thread), method, || None);
-            return RpcBody::response(
-                call,
-                &connection.client,
-                None,
-                unary::error_response(status),
-                None,
-                None,
-            )
-            .map(ResponseBody::Rpc);
+            return RpcBody::response(call, client, None, unary::error_response(status), None, None)
+                .map(ResponseBody::Rpc);
         }
     }
     let trace_parent = || request.headers().get("traceparent").map(HeaderValue::as_bytes);
@@ -137,8 +125,7 @@ async fn call_method(
         Err(status) => {
             Box::pin(describe_rejected(connection, &call, request)).await;
             let response = unary::error_response(status);
-            return RpcBody::response(call, &connection.client, None, response, None, None)
-                .map(ResponseBody::Rpc);
+            return RpcBody::response(call, client, None, response, None, None).map(ResponseBody::Rpc);
         }
     };
     let timeout = timeout(request.headers());
@@ -149,7 +136,7 @@ async fn call_method(
         source,
         &mut parts.headers,
         rpc,
-        Arc::clone(memory),
+        Arc::clone(&client.memory),
         method,
         account,
     );
@@ -157,7 +144,7 @@ async fn call_method(
     if !matches!(method, Rpc::Range | Rpc::Put)
         && (method.kind() != Kind::Unary || rpc_thread.shared.node.auth().is_enabled())
     {
-        kept.attempt = Some(Attempt::new(&connection.client.identity, &parts));
+        kept.attempt = Some(Attempt::new(&client.identity, &parts));
     }
     let request = Request::from_parts(parts, body);
     let response = with_timeout(
@@ -174,46 +161,42 @@ async fn call_method(
     );
     let (response, stats) = RequestStats::collect(response).await;
     let response = if method.kind() == Kind::Unary {
-        if method.rules().permission == Permission::Keys {
-            let load = &rpc_thread.shared.load;
-            load.count_call(
-                &connection.client.identity,
-                &stats,
-                call.outcome,
-                response.body().len(),
-            );
-        }
         let facts = Facts {
             attempt: kept.attempt.as_deref(),
             stats: &stats,
         };
-        RpcBody::response(
-            call,
-            &connection.client,
-            Some(charge),
-            response,
-            None,
-            Some(facts),
-        )
+        unary_response(connection, call, charge, response, facts)
     } else {
         let credentials = kept.attempt.as_ref().map(|attempt| attempt.credentials.clone());
-        let termination = stream_termination(connection, method, needs_leader, timeout, credentials);
         let checks = StreamChecks {
-            termination,
+            termination: stream_termination(connection, method, needs_leader, timeout, credentials),
             permission: kept.permission,
             attempt: kept.attempt,
             _token: token.map(Box::new),
         };
-        RpcBody::response(
-            call,
-            &connection.client,
-            Some(charge),
-            response,
-            Some(checks),
-            None,
-        )
+        RpcBody::response(call, client, Some(charge), response, Some(checks), None)
     };
     response.map(ResponseBody::Rpc)
+}
+
+fn unary_response(
+    connection: &Connection,
+    call: RpcMetricsGuard,
+    charge: CallCharge,
+    response: Response<GrpcBody>,
+    facts: Facts<'_>,
+) -> Response<RpcBody> {
+    let (load, client) = (&connection.rpc_thread.shared.load, &connection.client);
+    if call.method.rules().permission == Permission::Keys {
+        load.count_call(&client.identity, facts.stats, call.outcome, response.body().len());
+    }
+    RpcBody::response(call, client, Some(charge), response, None, Some(facts))
+}
+
+/// Returns the user agent of a call, unless it has come through the JSON gateway.
+fn grpc_agent(request: &Request<RequestSource>) -> Option<&str> {
+    let agent = request.headers().get(http::header::USER_AGENT)?.to_str().ok();
+    agent.filter(|_| matches!(request.body(), RequestSource::Wire(_)))
 }
 
 fn hold_token(

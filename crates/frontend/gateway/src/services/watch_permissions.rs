@@ -84,6 +84,9 @@ impl WatchPermissions {
             Library::Node | Library::Python => Some(rejection.clone()),
             // It logs in and resumes all its watchers, unless the text is one of etcd's errors.
             Library::Go if self.user.as_ref().is_some_and(has_only_expired) => {
+                if let Some(client) = &self.client {
+                    shared.record_request(client, "watch", self.user_name(), None, rejection);
+                }
                 Some(Status::unavailable("the auth token of this stream has expired"))
             }
             _ => None,

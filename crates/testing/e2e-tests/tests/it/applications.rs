@@ -132,16 +132,8 @@ async fn an_open_stream_keeps_its_token_until_the_password_changes() {
     stream.watch("b", None).await.unwrap();
     assert_eq!(stream.message().await.unwrap().unwrap().cancel_reason(), "");
     client.user_change_password("root", "second").await.unwrap();
-    stream.watch("c", None).await.unwrap();
-    assert!(
-        stream
-            .message()
-            .await
-            .unwrap()
-            .unwrap()
-            .cancel_reason()
-            .contains("invalid auth token")
-    );
+    let error = stream.message().await.unwrap_err().to_string();
+    assert!(error.contains("invalid auth token"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -216,6 +216,72 @@ async fn connections_leave_file_descriptors_for_log_and_store(target: Target) {
     assert!(!server.log().contains("panicked"));
 }
 
+/// Catches a connection that keeps the memory of its largest message while it is idle.
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_connections_forget_their_largest_message() {
+    let padded = |end: &str| format!("{{{}{end}}}", " ".repeat(1_000_000));
+    let (range, watch) = (
+        padded(r#""key":"YQ==""#),
+        padded(r#""create_request":{"key":"YQ=="}"#),
+    );
+    let post = |path: &str, header: &str| format!("POST /v3/{path} HTTP/1.1\r\nHost: x\r\n{header}\r\n\r\n");
+    let upgrade = "GET /v3/watch HTTP/1.1\r\nHost: x\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\
+                   Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: a2V5\r\n\r\n";
+    let frame = [&[0x81, 0xff][..], &(watch.len() as u64).to_be_bytes(), &[0; 4]].concat();
+    let cases: [Vec<u8>; 4] = [
+        (post("kv/range", &format!("Content-Length: {}", range.len())) + &range).into(),
+        (post(
+            "kv/range",
+            &format!("Content-Length: 14\r\nX: {}", "x".repeat(300_000)),
+        ) + r#"{"key":"YQ=="}"#)
+            .into(),
+        format!(
+            "{}{:x}\r\n{watch}\r\n",
+            post("watch", "Transfer-Encoding: chunked"),
+            watch.len()
+        )
+        .into(),
+        [upgrade.as_bytes(), &frame, watch.as_bytes()].concat(),
+    ];
+    for request in cases {
+        let (attack, mut held) = (Attack::begin(Target::Member, &[]).await, Vec::new());
+        for _ in 0..300 {
+            let mut stream = TcpStream::connect(("127.0.0.1", attack.port())).await.unwrap();
+            stream.write_all(&request).await.unwrap();
+            let mut response = Vec::new();
+            while !String::from_utf8_lossy(&response).contains("cluster_id") {
+                assert_ne!(stream.read_buf(&mut response).await.unwrap(), 0);
+            }
+            held.push(stream);
+        }
+        // The messages add up to at least 90 MB.
+        attack.end(50).await;
+    }
+}
+
+/// Catches headers that never end, and that nobody counts.
+async fn incomplete_headers_use_bounded_memory(target: Target) {
+    let attack = Attack::begin(target, &["--client-memory-bytes=33554432"]).await;
+    let http1 = format!("GET /version HTTP/1.1\r\nX: {}", "x".repeat(240_000)).into_bytes();
+    let mut http2 = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0".to_vec();
+    // A HEADERS frame and CONTINUATION frames, of 16 KiB each.
+    for kind in [1].into_iter().chain([9; 14]) {
+        http2.extend([0, 0x40, 0, kind, 0, 0, 0, 0, 1]);
+        http2.extend([0; 1 << 14]);
+    }
+    let mut held = Vec::new();
+    for request in [http1, http2] {
+        for _ in 0..600 {
+            let mut stream = TcpStream::connect(("127.0.0.1", attack.port())).await.unwrap();
+            // The server may close the connection at any time.
+            let _ = stream.write_all(&request).await;
+            held.push(stream);
+        }
+    }
+    // Each protocol has sent 144 MB.
+    attack.end(110).await;
+}
+
 /// Catches buffers for incomplete requests that are not counted.
 async fn incomplete_requests_use_bounded_memory(target: Target) {
     let attack = Attack::begin(target, &["--client-memory-bytes=268435456"]).await;
@@ -538,6 +604,7 @@ async fn invalid_http1_is_rejected(target: Target) {
 for_each_target! {
     idle_connections_use_little_memory,
     connections_leave_file_descriptors_for_log_and_store,
+    incomplete_headers_use_bounded_memory,
     incomplete_requests_use_bounded_memory,
     announced_lengths_reserve_no_memory,
     unary_call_rejects_second_message,

@@ -241,7 +241,7 @@ async fn invalid_client_certificates_are_rejected_with_cause() {
         (
             Some(&revoked),
             "CertificateRevoked",
-            "transport: certificate revoked",
+            "transport: certificate revoked (common name eve, serial number 0d)",
         ),
     ] {
         caller(identity).refused(told).await;

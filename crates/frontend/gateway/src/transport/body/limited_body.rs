@@ -200,7 +200,10 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
     fn poll_slice(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let mut data = match self.rest.take() {
             Some(rest) => rest,
-            None => match ready!(Pin::new(&mut self.source).poll_frame(cx)).transpose()?.map(Frame::into_data) {
+            None => match ready!(Pin::new(&mut self.source).poll_frame(cx))
+                .transpose()?
+                .map(Frame::into_data)
+            {
                 Some(Ok(data)) => data,
                 Some(Err(trailers)) => return Poll::Ready(Some(Ok(trailers))),
                 None => return Poll::Ready(None),
@@ -291,13 +294,13 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> Body for LimitedBody<B> {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.rest.is_none() && let is_decompressed = self.decompressor.as_ref().is_none_or(|rest| rest.buffered() == 0);
-        self.source.is_end_stream() && self.waiting.is_none() && is_decompressed
+        let is_decompressed = self.decompressor.as_ref().is_none_or(|rest| rest.buffered() == 0);
+        self.source.is_end_stream() && self.rest.is_none() && self.waiting.is_none() && is_decompressed
     }
 
     fn size_hint(&self) -> SizeHint {
-        match (&self.decompressor, &self.waiting) {
-            (None, None) => self.source.size_hint(),
+        match (&self.decompressor, &self.waiting, &self.rest) {
+            (None, None, None) => self.source.size_hint(),
             _ => SizeHint::default(),
         }
     }
@@ -371,6 +374,31 @@ mod tests {
             assert_eq!(memory.used(), sent.len());
             drop(request);
             assert_eq!(memory.used(), 0);
+        }
+    }
+
+    /// Fault: an idle stream keeps the buffer of its largest message or burst, and nobody counts it.
+    #[tokio::test]
+    async fn a_stream_gets_bursts_in_slices_and_stays_charged_for_a_large_message() {
+        let small = framed(0, b"lease");
+        for (sent, kept) in [(small.repeat(50_000), 0), (framed(0, &[7; 500_000]), 500_000)] {
+            let memory = MemoryAccount::new(16 * MIB).connect(None);
+            let frames = [sent.clone(), small.clone()].map(|data| Ok(Frame::data(Bytes::from(data))));
+            let frames = futures::StreamExt::chain(futures::stream::iter(frames), futures::stream::pending());
+            let (source, headers) = (StreamBody::new(frames), &mut HeaderMap::new());
+            let mut stream = LimitedBody::new(source, headers, Kind::BidiStream, MIB, Arc::clone(&memory));
+            let mut received = Vec::new();
+            while let Some(frame) = stream.frame().now_or_never() {
+                let data = frame.unwrap().unwrap().into_data().unwrap();
+                assert!(data.len() <= SMALL_BYTES);
+                received.extend_from_slice(&data);
+            }
+            assert!(received == [sent, small.clone()].concat());
+            assert!(
+                (kept..kept + SMALL_BYTES).contains(&memory.used()),
+                "{}",
+                memory.used()
+            );
         }
     }
 
