@@ -96,9 +96,6 @@ pub trait Requests: Send + Sync + 'static {
         Ok(TokensResponse::default())
     }
 
-    /// Records that a request from this address was rejected, because its sender is not a member.
-    fn on_rejected(&self, _address: &str, _reason: &str) {}
-
     /// Receives traced requests that another member has proposed.
     fn add_announced_traces(&self, _requests: Vec<TracedRequest>) {}
 

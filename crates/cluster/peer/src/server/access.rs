@@ -9,6 +9,7 @@ use crate::proof::wire;
 use crate::snapshot::fetch;
 use http::{Extensions, HeaderMap, Request, Response, StatusCode};
 use hyper::body::Incoming;
+use rejections::Port;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
@@ -89,8 +90,8 @@ impl Service {
             _ => (StatusCode::UNAUTHORIZED, UNPROVEN),
         };
         let connection = request.extensions().get::<ConnectionHandle>();
-        self.requests
-            .on_rejected(connection.map_or("", ConnectionHandle::remote_addr), reason);
+        let address = connection.map_or("", ConnectionHandle::remote_addr);
+        shared.rejections.record_connection(Port::Peer, address, reason);
         if !is_grpc {
             return text(status, format!("{reason}\n")).map(Body::new);
         }
