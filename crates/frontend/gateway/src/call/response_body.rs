@@ -291,7 +291,7 @@ impl Body for RpcBody {
                             && this.call.method != Rpc::LeaseKeepAlive
                             && let Some(status) = frame.trailers_ref().and_then(Status::from_header_map)
                         {
-                            this.record(&status);
+                            return Poll::Ready(Some(Ok(this.terminate(status))));
                         }
                         this.call.end(code);
                     }

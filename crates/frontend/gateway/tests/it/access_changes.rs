@@ -309,3 +309,30 @@ async fn a_changed_password_leaves_the_queue_of_a_lock() {
     }
     server.stop().await;
 }
+
+/// Fault: a client that knows the new password gives up its watches.
+#[tokio::test]
+async fn a_library_that_resumes_its_watches_is_told_to() {
+    let server = Server::start().await;
+    enable_auth(&server).await;
+    let mut root = root(&server).await;
+    for is_idle in [true, false] {
+        let mut client = api::etcdserverpb::watch_client::WatchClient::new(server.movable_channel().await);
+        let create = pb::WatchCreateRequest {
+            key: "a/1".into(),
+            ..Default::default()
+        };
+        let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
+        let requests = futures::stream::iter([pb::WatchRequest { request_union }]);
+        let request = with_token(requests, "token", &token(&server, "ada").await);
+        let mut responses = client.watch(request).await.unwrap().into_inner();
+        assert!(!within(responses.message()).await.unwrap().unwrap().canceled);
+        root.user_change_password("ada", "ada's").await.unwrap();
+        if !is_idle {
+            root.put("a/1", "secret", None).await.unwrap();
+        }
+        let error = within(responses.message()).await.unwrap_err();
+        assert_eq!(error.code(), tonic::Code::Unavailable);
+    }
+    server.stop().await;
+}
