@@ -169,6 +169,13 @@ async fn root_sees_who_was_denied_which_keys_on_every_path() {
         json!({ "key": "Yi8=", "range_end": "YjA=" }),
     );
     let txn = json!({ "compare": [{ "key": "YS8x" }], "success": [{ "request_put": key }] });
+    first_error(call(&server, Path::Json, Rpc::Range, &key, None).await)
+        .await
+        .unwrap();
+    expected.push(
+        "Rejected a read for the key 'b/1' by user (unknown) from 127.0.0.1: etcdserver: user name is empty."
+            .into(),
+    );
     for (method, request, text) in [
         (Rpc::Range, &key, "read for the key 'b/1'"),
         (Rpc::Range, &prefix, "read for the prefix 'b/'"),
@@ -212,13 +219,6 @@ async fn root_sees_who_was_denied_which_keys_on_every_path() {
             ));
         }
     }
-    first_error(call(&server, Path::Json, Rpc::Range, &key, None).await)
-        .await
-        .unwrap();
-    expected.push(
-        "Rejected a read for the key 'b/1' by user (unknown) from 127.0.0.1: etcdserver: user name is empty."
-            .into(),
-    );
     for (user, expected) in [("root", expected), ("ada", Vec::new())] {
         let mut request = console::pb::OverviewRequest::default();
         request.with_timeline = true;

@@ -42,7 +42,8 @@ pub(super) async fn serve(
         }
         let (has_grown, handler) = (state.complete_head(), &*handler);
         async move {
-            let mut response = handle(client, handler, request).await;
+            // Boxed, because hyper keeps the memory of this future while the connection is idle.
+            let mut response = Box::pin(handle(client, handler, request)).await;
             // Only that frees the buffer.
             if has_grown && response.status() != StatusCode::SWITCHING_PROTOCOLS {
                 response
