@@ -22,11 +22,14 @@ pub(crate) struct Replay {
     watcher: Watcher,
     first: i64,
     last: i64,
+    /// A watch that is canceled with this revision or an earlier one continues from there.
+    restart_max: i64,
     events: std::vec::IntoIter<Bytes>,
 }
 
 impl Replay {
-    /// If the first revision is compacted, [`Replay::event`] fails with the compacted revision.
+    /// If the first revision is compacted, [`Replay::event`] fails with the compacted revision. If it is the compacted
+    /// revision itself, its events may be left out, because they have no previous versions.
     pub(crate) async fn begin(
         client: &Client,
         range: &KeyRange,
@@ -41,10 +44,11 @@ impl Replay {
             ..Default::default()
         };
         // Quorate continues a watch that has missed nothing, except for one from revision 1.
-        let start_revision = match client.range(probe).await {
-            Err(error) if error.is(Rejection::Compacted) => 1,
+        let first = *revisions.start();
+        let (start_revision, restart_max) = match client.range(probe).await {
+            Err(error) if error.is(Rejection::Compacted) => (1, first),
             Err(error) if !error.is(Rejection::FutureRevision) => return Err(error),
-            _ => *revisions.start(),
+            _ => (first, first + 1),
         };
         let client = client.with_timeout(None);
         let request = WatchCreateRequest {
@@ -58,7 +62,8 @@ impl Replay {
             watcher: client.watch(request.clone()),
             client,
             request,
-            first: *revisions.start(),
+            first,
+            restart_max,
             last: *revisions.end(),
             events: Default::default(),
         })
@@ -86,10 +91,15 @@ impl Replay {
                 continue;
             };
             let response = match response {
-                // A recovery has skipped the first revision. Only a watch from before that gap passes it.
+                // A recovery has skipped the first revision. Only a watch from before that gap passes it. Or the first
+                // revision has lost its previous versions.
                 Err(client::Error::WatchEnded(end))
-                    if (self.request.start_revision + 1..=self.first).contains(&end.compact_revision) =>
+                    if (self.request.start_revision + 1..=self.restart_max)
+                        .contains(&end.compact_revision) =>
                 {
+                    if end.compact_revision > self.last {
+                        return Ok(None);
+                    }
                     self.request.start_revision = end.compact_revision;
                     self.watcher = self.client.watch(self.request.clone());
                     continue;

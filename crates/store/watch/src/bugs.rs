@@ -15,5 +15,11 @@ seeded_bugs::declare! {
         CrowdedRevisionBeforeStart,
         /// A queue without memory for another response does not signal when it has room again.
         ShortQueueStaysSilent,
+        /// The `created` response of a watcher that is behind has the newest revision.
+        ConfirmedEarly,
+        /// A response with a part of the history has a revision from beyond that part.
+        HeaderAheadOfEvents,
+        /// Events of the compacted revision are sent without their previous versions.
+        PreviousVersionOmitted,
     }
 }

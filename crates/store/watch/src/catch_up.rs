@@ -11,7 +11,6 @@
 //! therefore hold one extra response per watcher. Live events are only encoded once anyway, so they need groups only if a
 //! revision has too many matches.
 
-use crate::Error;
 use crate::hub::Shared;
 use crate::overtaken::Searches;
 use crate::state::State;
@@ -20,9 +19,10 @@ use crate::state::ring::RevisionEvents;
 use crate::state::watcher::{SyncState, Watcher};
 use crate::stream::queue::{EnqueueResult, Events};
 use crate::stream::response::EncodedEvents;
+use crate::{Error, WatchBug};
 use bytes::Bytes;
-use model::Revision;
-use mvcc::{ChangesLimit, History, LargeRevision, Read};
+use model::{EventKind, Revision};
+use mvcc::{ChangesLimit, History, KeyChange, Kv, LargeRevision, Read};
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -52,9 +52,8 @@ struct HistoryBatch {
     revisions: Vec<Arc<RevisionEvents>>,
     /// Takes the place of `revisions`.
     large: Option<Arc<LargeRevision>>,
-    /// Compacted revision. Events up to it are sent without previous versions, even if those are still in memory.
-    /// Responses must not depend on how long ago an event happened.
-    compacted: Revision,
+    /// Whether `from` is the store's compacted revision, whose previous versions are gone. The ring still has them.
+    begins_compacted: bool,
     from: Revision,
     last_revision: Revision,
 }
@@ -75,6 +74,8 @@ enum Outcome {
     Served,
     /// The stream's queue has no room. The first matching event is in this revision.
     Full(Revision),
+    /// The previous version of a matching event is compacted.
+    LacksPrevious,
 }
 
 impl Shared {
@@ -103,7 +104,7 @@ impl Shared {
             Some(HistoryBatch {
                 revisions,
                 large: None,
-                compacted: state.store.view().compacted(),
+                begins_compacted: false,
                 from,
                 last_revision,
             })
@@ -155,22 +156,20 @@ impl Shared {
                 .map(|changes| Arc::new(RevisionEvents::new(changes)))
                 .collect(),
             large,
-            compacted: view.compacted(),
+            begins_compacted: from == view.compacted(),
             from,
             last_revision,
         }))
     }
 
     fn serve(&self, batch: &HistoryBatch) {
-        let (mut watchers, revision) = self.take_unsynced(batch);
+        let mut watchers = self.take_unsynced(batch);
         if let Some(large) = &batch.large {
             let mut wakers = Vec::new();
             for UnsyncedWatcher { watcher, outcome, .. } in &mut watchers {
-                if watcher
-                    .queue
-                    .enqueue_stored(watcher, large, revision, &mut wakers)
-                    == EnqueueResult::Full
-                {
+                if watcher.prev_kv && batch.begins_compacted && large.revision() == batch.from {
+                    *outcome = Outcome::LacksPrevious;
+                } else if watcher.queue.enqueue_stored(watcher, large, &mut wakers) == EnqueueResult::Full {
                     *outcome = Outcome::Full(large.revision());
                 }
             }
@@ -185,14 +184,14 @@ impl Shared {
         let groups = group_identical(batch, &watchers);
         for groups in groups.chunks((MATCHES_MAX / changes.max(1)).max(1)) {
             let mut wakers = Vec::new();
-            enqueue_matches(batch, &mut watchers, groups, revision, &mut wakers);
+            enqueue_matches(batch, &mut watchers, groups, &mut wakers);
             wakers.into_iter().for_each(Waker::wake);
         }
         self.return_watchers(batch, watchers);
     }
 
     /// Removes the unsynced watchers within the batch from the hub's queue and returns them.
-    fn take_unsynced(&self, batch: &HistoryBatch) -> (Vec<UnsyncedWatcher>, Revision) {
+    fn take_unsynced(&self, batch: &HistoryBatch) -> Vec<UnsyncedWatcher> {
         self.with_state(|state, _| {
             let waiting: Vec<(Revision, Id)> = state
                 .unsynced
@@ -214,7 +213,7 @@ impl Shared {
                 }
             }
             state.deferred_progress = Some(BTreeSet::new());
-            (watchers, state.revision)
+            watchers
         })
     }
 
@@ -233,6 +232,10 @@ impl Shared {
                 if let Outcome::Full(revision) = unsynced.outcome {
                     entry.next = revision;
                     entry.sync_state = SyncState::Blocked;
+                    continue;
+                }
+                if let Outcome::LacksPrevious = unsynced.outcome {
+                    state.cancel_without_previous(unsynced.id, batch.from, wakers);
                     continue;
                 }
                 if let Outcome::Served = unsynced.outcome {
@@ -276,11 +279,12 @@ fn group_identical(batch: &HistoryBatch, watchers: &[UnsyncedWatcher]) -> Vec<Ve
 }
 
 /// Queues the matching events of each group, in one response per watcher.
+#[seeded_bug(WatchBug::HeaderAheadOfEvents, batch.last_revision => _.next())]
+#[seeded_bug(WatchBug::PreviousVersionOmitted, batch.begins_compacted => false)]
 fn enqueue_matches(
     batch: &HistoryBatch,
     watchers: &mut [UnsyncedWatcher],
     groups: &[Vec<usize>],
-    revision: Revision,
     wakers: &mut Vec<Waker>,
 ) {
     // One watcher represents each group.
@@ -306,22 +310,25 @@ fn enqueue_matches(
         }
     }
     for (group, matches) in groups.iter().zip(matches) {
-        let (Some(first), Some(last)) = (matches.first(), matches.last()) else {
+        let Some(first) = matches.first() else {
             continue;
         };
         let revision_events = |found: &(u32, u32)| &batch.revisions[found.0 as usize];
         let prev_kv = watchers[group[0]].watcher.prev_kv;
-        let event = |found: &(u32, u32)| {
-            let revision_events = revision_events(found);
-            revision_events.event(
-                found.1 as usize,
-                prev_kv && revision_events.revision() > batch.compacted,
-            )
+        let lacks_previous = |found: &(u32, u32)| {
+            let changes = &revision_events(found).changes;
+            changes.revision == batch.from && !is_creation(&changes.changes[found.1 as usize])
         };
+        if prev_kv && batch.begins_compacted && matches.iter().any(lacks_previous) {
+            for position in group {
+                watchers[*position].outcome = Outcome::LacksPrevious;
+            }
+            continue;
+        }
+        let event = |found: &(u32, u32)| revision_events(found).event(found.1 as usize, prev_kv);
         let mut events: Vec<Bytes> = matches.iter().map(event).collect();
         let shared = (group.len() > 1).then(|| EncodedEvents::new(&events));
-        // The store may be slightly ahead of the hub, and no event may be newer than its header.
-        let revision = revision.max(revision_events(last).revision());
+        let revision = batch.last_revision;
         for position in group {
             let unsynced = &mut watchers[*position];
             let events = match &shared {
@@ -335,4 +342,8 @@ fn enqueue_matches(
             };
         }
     }
+}
+
+fn is_creation(change: &KeyChange) -> bool {
+    change.kind == EventKind::Put && Kv::decode(change.kv.clone()).is_ok_and(|kv| kv.create == kv.modified)
 }

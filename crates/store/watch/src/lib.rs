@@ -45,6 +45,14 @@
 //! The history is not kept for ever. If a compaction passes the position of a watcher, the hub asks the store whether any
 //! compacted change was in its range (`overtaken.rs`). If the store proves that none was, the watcher continues after the
 //! compacted revision. Otherwise the hub cancels it and names that revision, and the client has to list its keys again.
+//! It also cancels a watcher with `prev_kv` whose next event has lost its previous version to the compaction.
+//!
+//! # Headers
+//!
+//! Clients resume from the revision in a header: jetcd from that of `created`, and Node's etcd3 from that of every response
+//! except a cancellation, even of a rejection. So a header is a position. All events of its watcher up to that revision
+//! are in this response or an earlier one. A watcher that is behind is confirmed at once, with the revision before its
+//! start. The fragments of a response share one header, because Go's client keeps the first one for the joined response.
 //!
 //! # Progress
 //!

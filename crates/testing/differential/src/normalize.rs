@@ -61,6 +61,16 @@ pub(crate) fn watch_response(response: &mut DynamicMessage) {
     }
 }
 
+/// Lowers the revision of a `created` response to the one before the watcher's start, as Quorate does if it is behind.
+pub(crate) fn confirmation(response: &mut DynamicMessage, start: i64) {
+    if start > 0
+        && let Some(Value::Message(header)) = response.get_field_by_name_mut("header")
+        && let Some(Value::I64(revision)) = header.get_field_by_name_mut("revision")
+    {
+        *revision = (start - 1).max(1).min(*revision);
+    }
+}
+
 fn number(message: &DynamicMessage, field: &str) -> i64 {
     let value = message.get_field_by_name(field);
     value.and_then(|value| value.as_i64()).unwrap_or(0)

@@ -48,13 +48,17 @@ impl Step {
     }
 
     /// Makes a watch from a compacted revision start at 1. From any other, Quorate continues it if it has missed nothing.
+    /// A watch from the compacted revision itself asks for no previous values, which etcd would silently omit.
     pub(crate) fn without_compacted_start(mut self, compacted: i64) -> Step {
         if self.request.has_field_by_name("create_request")
             && let Some(Value::Message(create)) = self.request.get_field_by_name_mut("create_request")
             && let Some(Value::I64(start)) = create.get_field_by_name_mut("start_revision")
-            && (1..compacted).contains(start)
         {
-            *start = 1;
+            if (1..compacted).contains(start) {
+                *start = 1;
+            } else if *start == compacted && compacted > 0 {
+                create.clear_field_by_name("prev_kv");
+            }
         }
         self
     }

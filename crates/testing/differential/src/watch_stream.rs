@@ -8,7 +8,7 @@ use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCancelRequest, WatchProgressRequest, WatchRequest};
 use prost::Message;
 use prost_reflect::{DynamicMessage, Value};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -30,6 +30,8 @@ pub(crate) struct WatchTranscript {
     /// on their stream, until the client cancels them as well.
     compacted: BTreeSet<i64>,
     created: u64,
+    /// Start revisions of the create requests that have no response yet.
+    starts: VecDeque<i64>,
     /// Number of responses to progress requests.
     progress: u64,
     /// Reason for the end of the stream, if it has ended.
@@ -40,6 +42,7 @@ pub(crate) struct WatchTranscript {
 pub(crate) struct WatchStream {
     requests: mpsc::Sender<Bytes>,
     transcript: watch::Receiver<WatchTranscript>,
+    recorder: watch::Sender<WatchTranscript>,
     reader: tokio::task::JoinHandle<()>,
     /// Whether a progress request timed out.
     timed_out: bool,
@@ -56,7 +59,7 @@ impl WatchStream {
     pub(crate) fn open(endpoint: &Endpoint, token: Option<String>) -> WatchStream {
         let (requests, queue) = mpsc::channel(QUEUE);
         let (sender, transcript) = watch::channel(WatchTranscript::default());
-        let endpoint = endpoint.clone();
+        let (endpoint, recorder) = (endpoint.clone(), sender.clone());
         let reader = tokio::spawn(async move {
             let end = read(&endpoint, token, queue, &sender).await;
             sender.send_modify(|transcript| transcript.end = Some(end));
@@ -64,6 +67,7 @@ impl WatchStream {
         WatchStream {
             requests,
             transcript,
+            recorder,
             reader,
             timed_out: false,
         }
@@ -72,7 +76,14 @@ impl WatchStream {
     /// Sends a request. Waits until the server confirms the creation or cancellation of a watcher.
     pub(crate) async fn send(&mut self, request: &DynamicMessage) {
         let before = self.transcript.borrow().clone();
-        let bytes = request.encode_to_vec().into();
+        let bytes: Bytes = request.encode_to_vec().into();
+        if let Some(RequestUnion::CreateRequest(create)) = WatchRequest::decode(bytes.clone())
+            .ok()
+            .and_then(|request| request.request_union)
+        {
+            self.recorder
+                .send_modify(|transcript| transcript.starts.push_back(create.start_revision));
+        }
         if self.requests.send(bytes).await.is_err() {
             return;
         }
@@ -208,6 +219,7 @@ impl WatchTranscript {
         }
         if created {
             self.created += 1;
+            normalize::confirmation(&mut response, self.starts.pop_front().unwrap_or(0));
         }
         if created && !rejected {
             self.compacted.remove(&id);

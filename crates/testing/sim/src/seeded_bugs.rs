@@ -36,7 +36,7 @@ fn likely_plot(name: &str) -> Option<Plot> {
         "WatchNotRestored" | "LogReleasedAfterSnapshot" => Plot::Stress(Stress::LaggingWatches),
         "SnapshotWithoutLeases" | "LogReleasedEarly" => Plot::Stress(Stress::Snapshots),
         "CompactionDropsTombstone" | "ProgressBeforeEvents" => Plot::Stress(Stress::Compactions),
-        "HistoryGapBug" => Plot::Stress(Stress::Compactions),
+        "HistoryGapBug" | "WatchBug" => Plot::Stress(Stress::Compactions),
         "CheckpointWithoutHeldWrites" => Plot::Stress(Stress::SlowSnapshots),
         "RevokeForwarded" => Plot::Stress(Stress::PausedExpiry),
         "RevokeByFollower" | "RenewedWithoutLeadership" => Plot::Stress(Stress::PausedRenewals),
@@ -132,6 +132,7 @@ impl Bug {
             lineage::LineageBug::IndexMeansSameHistory.path(),
             archive::HistoryBug::LastStartedIsCurrent.path(),
             mvcc::HistoryGapBug::ReplacedPutOverlooked.path(),
+            watch::WatchBug::ConfirmedEarly.path(),
         ];
         macro_rules! add {
             ($($bugs:ty)*) => { $(paths.extend(<$bugs>::ALL.iter().map(|bug| bug.path()));)* };

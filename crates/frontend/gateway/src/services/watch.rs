@@ -322,7 +322,7 @@ impl WatchStream {
     }
 
     fn reject(&self, request: &pb::WatchCreateRequest, status: &Status) {
-        self.control.reject(&go_text(status));
+        self.control.reject(request, &go_text(status));
         let keys = KeyRange::new(request.key.clone(), request.range_end.clone());
         self.permissions.record(
             &self.shared,

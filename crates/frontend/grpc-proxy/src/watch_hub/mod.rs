@@ -22,6 +22,7 @@ pub(crate) use stream::NO_WATCH;
 
 use bytes::Bytes;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use seeded_bugs::seeded_bug;
 use shared_watch::{SharedWatch, WatcherId, revision};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -38,6 +39,10 @@ seeded_bugs::declare! {
     pub enum ProxyBug {
         /// Watchers whose events found no memory never continue.
         StaysPaused,
+        /// A watcher that is behind is confirmed with the cluster's revision.
+        ConfirmedEarly,
+        /// A response with a part of the history has the cluster's revision.
+        HeaderAheadOfEvents,
     }
 }
 
@@ -80,6 +85,8 @@ pub struct WatchHub {
     shared: BTreeMap<u64, SharedWatch>,
     by_interest: HashMap<Arc<Interest>, BTreeSet<u64>>,
     last_id: u64,
+    /// The newest revision that clients have read or written.
+    newest: i64,
     actions: Vec<Action>,
     coalesced_events: u64,
 }
@@ -93,6 +100,7 @@ impl WatchHub {
             shared: BTreeMap::new(),
             by_interest: HashMap::new(),
             last_id: 0,
+            newest: 0,
             actions: Vec::new(),
             coalesced_events: 0,
         }
@@ -125,6 +133,11 @@ impl WatchHub {
         let shared = self.shared.get(&id)?;
         let interest = &shared.interest;
         Some((interest.request(shared.next), interest.caller().clone()))
+    }
+
+    /// Sets the newest revision that clients have read or written. A watch from an earlier one has yet to catch up.
+    pub(crate) fn set_newest_revision(&mut self, revision: i64) {
+        self.newest = revision;
     }
 
     /// Handles a response of an upstream watch. Fragments must have been joined.
@@ -181,10 +194,18 @@ impl WatchHub {
     }
 
     fn created(&mut self, id: u64) {
+        let similar = self
+            .shared
+            .get(&id)
+            .and_then(|shared| self.by_interest.get(&shared.interest));
+        let similar = similar.into_iter().flatten().filter_map(|id| self.shared.get(id));
+        let newest = similar
+            .map(|shared| shared.header.revision)
+            .fold(self.newest, i64::max);
         let Some(shared) = self.shared.get_mut(&id) else {
             return;
         };
-        shared.created(shared.header.revision);
+        shared.created(newest);
         if !shared.is_synced || !shared.awaiting_progress.is_empty() {
             // The response shows when the watch has caught up, even if there are no events.
             self.actions.push(Action::RequestProgress(id));
@@ -197,6 +218,7 @@ impl WatchHub {
     }
 
     /// Tells a client that its watcher exists, if the cluster has confirmed the upstream watch.
+    #[seeded_bug(ProxyBug::ConfirmedEarly, shared.header_for(..) => shared.header)]
     fn confirm(&mut self, (stream_id, watch_id): WatcherId, id: u64) {
         let shared = self.shared.get(&id).filter(|shared| shared.is_created);
         let stream = self.streams.get_mut(&stream_id);
@@ -204,8 +226,9 @@ impl WatchHub {
             && stream.creating == Some(watch_id)
         {
             stream.creating = None;
+            let from = shared.watchers.get(&(stream_id, watch_id)).copied();
             stream.push_control(WatchResponse {
-                header: Some(shared.header),
+                header: Some(shared.header_for(from.unwrap_or(0))),
                 watch_id,
                 created: true,
                 ..WatchResponse::default()
@@ -220,7 +243,7 @@ impl WatchHub {
             return;
         };
         let compacted = response.compact_revision;
-        for (watcher_id, from) in shared.watchers {
+        for (&watcher_id, &from) in &shared.watchers {
             if compacted > 0
                 && (from >= compacted || from > shared.next.max(1))
                 && !client::Continuity::has_ended(response)
@@ -240,6 +263,7 @@ impl WatchHub {
                 stream.creating = None;
             }
             stream.push_control(WatchResponse {
+                header: Some(shared.header_for(from)),
                 watch_id: if is_rejected { NO_WATCH } else { watch_id },
                 created: is_rejected,
                 ..response.clone()
@@ -248,6 +272,7 @@ impl WatchHub {
         }
     }
 
+    #[seeded_bug(ProxyBug::HeaderAheadOfEvents, shared.header_for(..) => shared.header)]
     fn deliver(
         &mut self,
         id: u64,
@@ -291,7 +316,7 @@ impl WatchHub {
             }
             receivers += 1;
             let response = WatchResponse {
-                header: Some(shared.header),
+                header: Some(shared.header_for(*from)),
                 watch_id,
                 events: events.to_vec(),
                 ..WatchResponse::default()

@@ -132,7 +132,9 @@ impl WatchHub {
         };
         let header = match watcher.position {
             Position::Shared(id) => {
-                let header = self.shared.get(&id).map(|shared| shared.header);
+                let header = self.shared.get(&id).and_then(|shared| {
+                    Some(shared.header_for(*shared.watchers.get(&(stream_id, watch_id))?))
+                });
                 self.detach((stream_id, watch_id), id);
                 header
             }

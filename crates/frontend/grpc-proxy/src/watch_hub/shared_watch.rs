@@ -19,7 +19,7 @@ pub(super) struct SharedWatch {
     pub is_created: bool,
     /// Whether the watch has received the events of the past, and now follows the cluster.
     pub is_synced: bool,
-    /// Revision of the cluster when it created the watch.
+    /// Newest revision that was known when the cluster created the watch.
     created_at: i64,
     /// Header of the last response.
     pub header: ResponseHeader,
@@ -49,18 +49,32 @@ impl SharedWatch {
         self.next != 0 && self.next <= start && (self.is_synced || self.next == start)
     }
 
-    /// Records the cluster's confirmation, the first one or one after a lost connection.
-    pub fn created(&mut self, revision: i64) {
+    /// Records the cluster's confirmation, the first one or one after a lost connection. Quorate confirms a watch that is
+    /// behind with the revision before its start, so only `newest` shows that there may be more.
+    pub fn created(&mut self, newest: i64) {
+        let revision = self.header.revision;
         // Both etcd and Quorate start a watch without a start revision right behind the one that they report.
-        if self.next == 0 {
+        let starts_now = self.next == 0;
+        if starts_now {
             self.next = revision + 1;
         }
         self.is_created = true;
-        self.created_at = revision;
-        self.is_synced = self.next > revision;
+        self.created_at = revision.max(newest);
+        self.is_synced = starts_now || self.next > self.created_at;
     }
 
-    /// Records events up to a revision. The header's revision would be wrong: it is the cluster's, while a response of
+    /// Returns the header for a watcher that has joined at `from`. Clients resume from its revision, which therefore must
+    /// not pass an event that is still to come.
+    pub(super) fn header_for(&self, from: i64) -> ResponseHeader {
+        let mut header = self.header;
+        let next = self.next.max(from);
+        if next > 0 {
+            header.revision = header.revision.min((next - 1).max(1));
+        }
+        header
+    }
+
+    /// Records events up to a revision. The header's revision would be wrong: in etcd it is the newest, while a response of
     /// the past contains only a part of the history.
     pub fn received(&mut self, last: i64) {
         self.next = self.next.max(last + 1);

@@ -146,6 +146,7 @@ impl Watches {
     /// Passes a response of the cluster to its watchers, as far as there is memory for it.
     fn deliver(self: &Arc<Self>, id: u64, response: WatchResponse) {
         let state = &mut *self.state.lock();
+        state.hub.set_newest_revision(self.upstream.newest_revision());
         state
             .hub
             .receive_within(id, response, &mut |stream, queued, more| {

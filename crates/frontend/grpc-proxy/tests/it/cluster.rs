@@ -6,7 +6,6 @@ use model::{EventKind, KeyRange, encode_event, encode_key_value};
 use std::collections::VecDeque;
 
 /// The history of all keys, with one key per event.
-#[derive(Default)]
 pub struct Cluster {
     events: Vec<(i64, Bytes)>,
     /// Revision of the last write.
@@ -23,6 +22,15 @@ pub struct Upstream {
 }
 
 impl Cluster {
+    /// Returns an empty cluster, which is at revision 1.
+    pub(crate) fn new() -> Cluster {
+        Cluster {
+            revision: 1,
+            compacted: 0,
+            events: Vec::new(),
+        }
+    }
+
     /// Writes keys in one revision.
     pub fn write(&mut self, keys: &[&'static str]) {
         self.revision += 1;

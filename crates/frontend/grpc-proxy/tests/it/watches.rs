@@ -57,7 +57,7 @@ impl World {
         World {
             clients: clients.collect(),
             hub,
-            cluster: Cluster::default(),
+            cluster: Cluster::new(),
             upstream: BTreeMap::new(),
             refusals: 0,
             refused: Vec::new(),
@@ -237,6 +237,7 @@ impl Client {
             if watcher.next == 0 {
                 watcher.next = revision + 1;
             }
+            watcher.check_header(revision, cluster);
             self.watchers.insert(response.watch_id, watcher);
         } else if response.canceled {
             let watcher = self.watchers.remove(&response.watch_id).expect("a watcher");
@@ -244,6 +245,7 @@ impl Client {
                 response.compact_revision == 0 || watcher.next < response.compact_revision,
                 "canceled without reason: {watcher:?} {response:?}"
             );
+            watcher.check_header(revision, cluster);
         } else if response.watch_id == -1 {
             for watcher in self.watchers.values_mut() {
                 watcher.progress(revision, cluster);
@@ -257,6 +259,7 @@ impl Client {
             watcher.fragments.extend(response.events);
             if !response.fragment {
                 watcher.accept(cluster);
+                watcher.check_header(revision, cluster);
             }
         }
     }
@@ -277,12 +280,14 @@ impl Watcher {
         self.next = last + 1;
     }
 
+    /// Clients resume from the revision of any header.
+    fn check_header(&self, revision: i64, cluster: &Cluster) {
+        let passed = cluster.events(&self.range, self.next, revision);
+        assert_eq!(passed, [], "a header has passed these events");
+    }
+
     fn progress(&mut self, revision: i64, cluster: &Cluster) {
-        assert_eq!(
-            cluster.events(&self.range, self.next, revision),
-            [],
-            "progress too early"
-        );
+        self.check_header(revision, cluster);
         self.next = self.next.max(revision + 1);
     }
 }

@@ -1,10 +1,10 @@
 //! Delivers revisions whose events stay in the store.
 
 use super::State;
-use super::watcher::SyncState;
+use super::watcher::{Entry, SyncState};
 use crate::stream::queue::EnqueueResult;
 use model::Revision;
-use mvcc::LargeRevision;
+use mvcc::{LargeRevision, Read};
 use std::sync::{Arc, Weak};
 use std::task::Waker;
 use std::time::Duration;
@@ -49,13 +49,18 @@ impl State {
         self.revision = revision;
         self.ring.reset(revision);
         let large = self.held_views.share(large);
+        let is_compacted = self.store.view().compacted() >= revision;
         for id in self.watchers.synced() {
-            let is_full = self.watchers.get(id).is_some_and(|entry| {
-                let watcher = &entry.watcher;
-                entry.next <= revision
-                    && large.may_change(&watcher.range)
-                    && watcher.queue.enqueue_stored(watcher, &large, revision, wakers) == EnqueueResult::Full
-            });
+            let is_affected =
+                |entry: &&Entry| entry.next <= revision && large.may_change(&entry.watcher.range);
+            let Some(Entry { watcher, .. }) = self.watchers.get(id).filter(is_affected) else {
+                continue;
+            };
+            if is_compacted && watcher.prev_kv {
+                self.cancel_without_previous(id, revision, wakers);
+                continue;
+            }
+            let is_full = watcher.queue.enqueue_stored(watcher, &large, wakers) == EnqueueResult::Full;
             if is_full {
                 self.unschedule_watcher(id);
                 if let Some(entry) = self.watchers.get_mut(id) {

@@ -4,8 +4,8 @@ use super::index::Id;
 use super::progress::Occasion;
 use super::watcher::{Entry, SyncState, Watcher, requested_range, watcher_bytes};
 use super::{State, Stream, WATCHERS_PER_STEP};
-use crate::NO_WATCH;
 use crate::stream::queue::header;
+use crate::{NO_WATCH, WatchBug};
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use model::{Rejection, Revision};
 use mvcc::Read;
@@ -18,6 +18,7 @@ const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 
 impl State {
     /// Handles a create request. Returns the watch id if a watcher was created.
+    #[seeded_bug(WatchBug::ConfirmedEarly, position(..) => current)]
     pub fn create(
         &mut self,
         stream_id: u64,
@@ -25,31 +26,37 @@ impl State {
         wakers: &mut Vec<Waker>,
     ) -> Option<i64> {
         if request.start_revision < 0 {
-            self.reject(stream_id, Rejection::Compacted.message(), wakers);
+            self.reject(stream_id, request, Rejection::Compacted.message(), wakers);
             return None;
         }
         let range = requested_range(request);
         if range.is_empty() {
-            self.reject(stream_id, EMPTY_RANGE, wakers);
+            self.reject(stream_id, request, EMPTY_RANGE, wakers);
             return None;
         }
         if self.watchers.len() >= self.watchers_max
             || self.watchers.bytes() + watcher_bytes(&range) > self.watcher_bytes_max
         {
-            self.reject(stream_id, Rejection::TooManyRequests.message(), wakers);
+            self.reject(stream_id, request, Rejection::TooManyRequests.message(), wakers);
             return None;
         }
         let stream = self.streams.get_mut(&stream_id)?;
         let Some(watch_id) = stream.choose_id(request.watch_id) else {
-            self.reject(stream_id, model::sentences::DUPLICATE_WATCH_ID, wakers);
+            self.reject(stream_id, request, model::sentences::DUPLICATE_WATCH_ID, wakers);
             return None;
         };
 
         let view = self.store.view();
         let current = self.revision.max(view.revision());
         let watcher = Arc::new(Watcher::new(watch_id, range, request, stream.queue.clone()));
+        let recovery = view.recovery_after(watcher.start);
+        let next = match watcher.start {
+            Revision(0) => current.next(),
+            start if start < view.compacted() || recovery.is_some() => start,
+            start => self.ring.skip_unmatched(start, &watcher.range),
+        };
         let response = WatchResponse {
-            header: header(current),
+            header: header(position(next, current)),
             watch_id,
             created: true,
             ..Default::default()
@@ -63,11 +70,6 @@ impl State {
             stream.progress_watchers += 1;
             self.progress_timer.add(stream_id);
         }
-        let next = match watcher.start {
-            Revision(0) => current.next(),
-            start if start < view.compacted() => start,
-            start => self.ring.skip_unmatched(start, &watcher.range),
-        };
         let queue = watcher.queue.clone();
         let id = self.watchers.insert(Entry {
             watcher,
@@ -78,7 +80,7 @@ impl State {
         });
         stream.ids.insert(watch_id, id);
         queue.set_watchers(stream.ids.len());
-        match view.recovery_after(Revision(request.start_revision)) {
+        match recovery {
             Some(compacted) => self.cancel_compacted(id, compacted, wakers),
             None => self.schedule_resumed(id, view.compacted()),
         }
@@ -86,8 +88,17 @@ impl State {
     }
 
     /// Rejects a create request.
-    pub fn reject(&mut self, stream_id: u64, reason: &str, wakers: &mut Vec<Waker>) {
-        let revision = self.current();
+    pub fn reject(
+        &mut self,
+        stream_id: u64,
+        request: &WatchCreateRequest,
+        reason: &str,
+        wakers: &mut Vec<Waker>,
+    ) {
+        let revision = match request.start_revision {
+            ..=0 => self.current(),
+            start => position(Revision(start), self.current()),
+        };
         if let Some(stream) = self.streams.get(&stream_id) {
             let response = WatchResponse {
                 header: header(revision),
@@ -110,10 +121,14 @@ impl State {
         else {
             return;
         };
-        let revision = self.current();
-        if let Some(entry) = self.remove(id) {
+        let is_synced = |entry: &Entry| matches!(entry.sync_state, SyncState::Synced { .. });
+        let was_synced = self.watchers.get(id).is_some_and(is_synced);
+        if let Some(mut entry) = self.remove(id) {
+            if was_synced {
+                entry.next = entry.next.max(self.revision.next());
+            }
             let response = WatchResponse {
-                header: header(revision),
+                header: header(position(entry.next, self.current())),
                 watch_id,
                 canceled: true,
                 cancel_reason: reason.to_owned(),
@@ -139,6 +154,12 @@ impl State {
             ..Default::default()
         };
         watcher.queue.enqueue_control(response, Some(&watcher), wakers);
+    }
+
+    /// Cancels a watcher whose events in the `compacted` revision have lost their previous versions. Clients restart from the
+    /// revision in the response, so it names the next one. With `compacted`, they would be canceled again and again.
+    pub(crate) fn cancel_without_previous(&mut self, id: Id, compacted: Revision, wakers: &mut Vec<Waker>) {
+        self.cancel_compacted(id, compacted.next(), wakers);
     }
 
     /// Cancels the watchers that have waited for a revision which a recovery has now skipped.
@@ -209,6 +230,11 @@ impl State {
         }
         watchers.next().map(|(watch_id, _)| *watch_id)
     }
+}
+
+/// Returns the revision for the header of a watcher that still needs revision `next`. The empty store's has no events.
+fn position(next: Revision, current: Revision) -> Revision {
+    Revision(next.0 - 1).min(current).max(Revision::EMPTY_STORE)
 }
 
 impl Stream {

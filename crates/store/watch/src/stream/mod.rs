@@ -46,9 +46,9 @@ impl WatchSender {
     }
 
     /// Rejects a create request for a reason outside the hub, such as missing permissions.
-    pub fn reject(&self, reason: &str) {
+    pub fn reject(&self, request: &WatchCreateRequest, reason: &str) {
         self.shared
-            .update(|state, wakers| state.reject(self.stream, reason, wakers));
+            .update(|state, wakers| state.reject(self.stream, request, reason, wakers));
     }
 
     /// Cancels a watcher as requested by its client. An unknown id gets no response.

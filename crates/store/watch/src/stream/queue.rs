@@ -249,12 +249,11 @@ impl Queue {
         EnqueueResult::Queued
     }
 
-    /// Queues a reference to a large revision. `header_revision` is the newest revision of the hub.
+    /// Queues a reference to a large revision.
     pub(crate) fn enqueue_stored(
         &self,
         watcher: &Arc<Watcher>,
         revision: &Arc<LargeRevision>,
-        header_revision: Revision,
         wakers: &mut Vec<Waker>,
     ) -> EnqueueResult {
         let mut inner = self.inner.lock();
@@ -269,7 +268,7 @@ impl Queue {
             return EnqueueResult::Full;
         }
         let message = WatchResponse {
-            header: header(header_revision.max(revision.revision())),
+            header: header(revision.revision()),
             watch_id: watcher.watch_id,
             ..Default::default()
         };

@@ -29,6 +29,8 @@ struct Watcher {
     compacted: Option<i64>,
     /// Newest revision of a progress response.
     bookmark: i64,
+    /// Newest revision of any header, from which some clients resume.
+    position: i64,
 }
 
 struct Stream {
@@ -241,6 +243,12 @@ impl Run {
             // Pending events may be missing after a cancel, but never part of a revision.
             assert!(got.len() <= wanted.len(), "more events than changes");
             self.equal(watcher, &got, &wanted[..got.len()]);
+            if let Some(next) = wanted.get(got.len()) {
+                assert!(
+                    watcher.position < next.kv.mod_revision,
+                    "a header has passed a missing event"
+                );
+            }
             if let (Some(last), Some(next)) = (got.last(), wanted.get(got.len()))
                 && !watcher.watch.fragment
             {
@@ -258,7 +266,7 @@ impl Run {
         }
     }
 
-    /// Compares events. The previous version may be missing if it was compacted before the event was read.
+    /// Compares events, with their previous versions.
     fn equal(&self, watcher: &Watcher, got: &[Event], wanted: &[Event]) {
         assert_eq!(
             got.len(),
@@ -274,15 +282,7 @@ impl Run {
                 "{:?}",
                 watcher.watch
             );
-            match &got.prev {
-                Some(_) => assert_eq!(got.prev, wanted.prev),
-                None => assert!(
-                    wanted
-                        .prev
-                        .as_ref()
-                        .is_none_or(|prev| prev.mod_revision < self.compacted)
-                ),
-            }
+            assert_eq!(got.prev, wanted.prev);
         }
     }
 }
@@ -303,6 +303,7 @@ impl Stream {
                 canceled: false,
                 compacted: None,
                 bookmark: 0,
+                position: header,
             };
             assert!(self.watchers.insert(id, watcher).is_none());
             return;
@@ -323,18 +324,22 @@ impl Stream {
             watcher.compacted = Some(response.compact_revision);
         } else if response.canceled {
             watcher.canceled = true;
+            watcher.position = watcher.position.max(header);
         } else if response.events.is_empty() {
             watcher.mark(header);
         } else {
             for event in world::events(&response) {
                 assert!(
-                    event.kv.mod_revision > watcher.bookmark,
-                    "an event below the bookmark"
+                    event.kv.mod_revision > watcher.position,
+                    "an earlier header has passed this event"
                 );
                 assert!(
                     event.kv.mod_revision >= watcher.start,
                     "an event before the start"
                 );
+            }
+            if !response.fragment {
+                watcher.position = watcher.position.max(header);
             }
             watcher.responses.push(response);
         }
@@ -358,6 +363,7 @@ impl Watcher {
             "progress is older than an event"
         );
         self.bookmark = revision;
+        self.position = self.position.max(revision);
     }
 
     fn wants(&self, change: &mvcc::KeyChange) -> bool {

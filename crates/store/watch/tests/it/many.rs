@@ -141,7 +141,7 @@ fn requests_are_throttled_while_responses_are_unread() {
     let mut cx = Context::from_waker(Waker::noop());
     let mut requested = 0;
     while sender.poll_ready(&mut cx).is_ready() {
-        sender.reject("no");
+        sender.reject(&WatchCreateRequest::default(), "no");
         requested += 1;
     }
     assert!(requested < 1000);
@@ -149,7 +149,7 @@ fn requests_are_throttled_while_responses_are_unread() {
     assert!(sender.poll_ready(&mut cx).is_ready());
     // A client that does not wait loses the stream.
     for _ in 0..100_000 {
-        sender.reject("no");
+        sender.reject(&WatchCreateRequest::default(), "no");
     }
     assert!(matches!(responses.poll_next(&mut cx), Poll::Ready(None)));
 }

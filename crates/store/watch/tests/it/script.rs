@@ -89,7 +89,12 @@ impl Runner {
                 let request = create(keys, &words[3..]);
                 self.streams[stream].0.create(&request);
             }
-            ["reject", stream, ..] => self.streams[stream].0.reject(&words[2..].join(" ")),
+            ["reject", stream, ..] => {
+                let reason = words[2..].join(" ");
+                self.streams[stream]
+                    .0
+                    .reject(&WatchCreateRequest::default(), &reason);
+            }
             ["cancel", stream, id] => self.streams[stream].0.cancel(number(id)),
             ["cancel", stream, id, ..] => {
                 self.streams[stream]

@@ -25,10 +25,16 @@ pub async fn run(mut client: Client, config: SimConfig) {
     }
 }
 
-/// Returns the request that resumes a watch.
+/// Returns the request that resumes a watch. Like Node's etcd3, clients with progress notifications continue after the last
+/// header. The others continue after the last event.
 fn resume_request(watched: WatchChecker) -> pb::WatchCreateRequest {
+    let follows_headers = watched.request.progress_notify && watched.header > 0;
     pb::WatchCreateRequest {
-        start_revision: watched.next,
+        start_revision: if follows_headers {
+            watched.header + 1
+        } else {
+            watched.next
+        },
         ..watched.request
     }
 }

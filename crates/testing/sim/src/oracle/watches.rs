@@ -2,7 +2,8 @@
 //!
 //! One comparison covers most validators of etcd's robustness tests. Between the first and the last revision delivered,
 //! the events must equal the model's (filter, ordered, unique, reliable, prev_kv, is-create). Revisions come whole
-//! (atomic), from the requested start on (resumable). Progress must not precede events, nor decrease (bookmarkable).
+//! (atomic), from the requested start on (resumable). Progress must not precede events, nor decrease (bookmarkable). No
+//! other header may pass an event either, because clients resume from them.
 
 use super::{Check, KvModel};
 use model::KeyRange;
@@ -18,6 +19,8 @@ pub struct WatchChecker {
     range: KeyRange,
     /// Next revision to be delivered. 0 until the response to a create request with start revision 0.
     pub next: i64,
+    /// Revision in the last header, or 0.
+    pub(crate) header: i64,
     created: bool,
     progress: i64,
     /// Number of events delivered.
@@ -34,6 +37,7 @@ impl WatchChecker {
         WatchChecker {
             range: KeyRange::new(request.key.clone(), request.range_end.clone()),
             next: request.start_revision,
+            header: 0,
             created: false,
             progress: 0,
             events: 0,
@@ -56,7 +60,8 @@ impl WatchChecker {
             if self.next == 0 {
                 self.next = revision + 1;
             }
-            return self.check_revision(revision, kv_model);
+            self.check_revision(revision, kv_model)?;
+            return self.check_position("created response", revision, kv_model);
         }
         if !self.created {
             return Err("response before the created response".to_owned());
@@ -68,7 +73,19 @@ impl WatchChecker {
         if response.events.is_empty() {
             return self.check_progress(revision, kv_model);
         }
-        self.check_events(response, revision, kv_model)
+        self.check_events(response, revision, kv_model)?;
+        self.check_position("events", revision, kv_model)
+    }
+
+    fn check_position(&mut self, kind: &str, revision: i64, kv_model: &KvModel) -> Check {
+        if let Some((missed, event)) = self.expected(revision, kv_model).first() {
+            return Err(format!(
+                "{kind} for {revision}, but the event at {missed} on {:?} was not delivered; next revision was {}",
+                event.key, self.next
+            ));
+        }
+        self.header = revision;
+        Ok(())
     }
 
     fn check_revision(&self, revision: i64, kv_model: &KvModel) -> Check {
@@ -91,7 +108,9 @@ impl WatchChecker {
         if kv_model.is_from_recovery(compacted) && (1..compacted).contains(&self.request.start_revision) {
             return Ok(());
         }
-        if compacted > kv_model.compacted || compacted < self.next {
+        // The events of the compacted revision have no previous values.
+        let compacted_max = kv_model.compacted + i64::from(self.request.prev_kv);
+        if compacted > compacted_max || compacted < self.next {
             return Err(format!(
                 "cancelled with compacted revision {compacted}, but the next revision was {} and the store is compacted at {}",
                 self.next, kv_model.compacted
@@ -108,12 +127,7 @@ impl WatchChecker {
             ));
         }
         self.progress = revision;
-        if let Some((missed, event)) = self.expected(revision, kv_model).first() {
-            return Err(format!(
-                "progress notification for {revision}, but the event at {missed} on {:?} was not delivered; next revision was {}",
-                event.key, self.next
-            ));
-        }
+        self.check_position("progress notification", revision, kv_model)?;
         self.next = self.next.max(revision + 1);
         Ok(())
     }
@@ -157,10 +171,7 @@ impl WatchChecker {
                 true => &right.prev_kv[..],
                 false => &[],
             };
-            // The previous value may be missing if it is compacted.
-            let prev_right =
-                event.prev_kv == prev || (event.prev_kv.is_empty() && at - 1 < kv_model.compacted);
-            if event.kv != right.kv || (event.r#type == 1) != right.delete || !prev_right {
+            if event.kv != right.kv || (event.r#type == 1) != right.delete || event.prev_kv != prev {
                 return Err(format!("event at revision {at} is {event:?}, expected {right:?}"));
             }
         }
