@@ -59,8 +59,8 @@ seeded_bugs::declare! {
         ReplacedPutOverlooked,
         /// A tombstone that compaction has yet to remove is overlooked if the key was put again.
         ReplacedTombstoneOverlooked,
-        /// A search also vouches for revisions that were compacted after its first step.
-        LaterCompactionTrusted,
+        /// A search overlooks the ranges that begin inside the one that it is reading.
+        InnerRangeOverlooked,
         /// The record counts as complete after a compaction by an older release.
         OlderReleaseTrusted,
         /// A forced recovery or a promotion that raises the revision leaves the floor below it.

@@ -141,6 +141,12 @@ impl Store {
         self.shared.revision_bytes_max.store(bytes, Ordering::Relaxed);
     }
 
+    /// Returns the limit of [`Store::limit_revision_bytes`].
+    #[doc(hidden)]
+    pub fn revision_bytes_max(&self) -> usize {
+        self.shared.revision_bytes_max.load(Ordering::Relaxed)
+    }
+
     /// Returns the memory of the row cache.
     pub fn row_cache_bytes(&self) -> u64 {
         self.shared.row_cache_bytes.load(Ordering::Relaxed)

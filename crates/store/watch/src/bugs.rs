@@ -21,5 +21,11 @@ seeded_bugs::declare! {
         HeaderAheadOfEvents,
         /// Events of the compacted revision are sent without their previous versions.
         PreviousVersionOmitted,
+        /// A search also vouches for revisions that were compacted after it began.
+        LaterCompactionTrusted,
+        /// A watcher that joins a group in the middle of a batch gets the group's earlier events.
+        JoinedWithEarlierEvents,
+        /// The positions of a watcher's events in a large revision lack the last one.
+        RunEndsEarly,
     }
 }

@@ -1,9 +1,9 @@
 //! Public interface of the hub, and its locks.
 //!
-//! Lock order: the history cursor (only the driver takes it), then the state, then the queue of a stream. Wakers are
+//! Lock order: the passes (only the driver takes them), then the state, then the queue of a stream. Wakers are
 //! called without any of these locks, because they may run foreign code.
 
-use crate::catch_up::HistoryCursor;
+use crate::catch_up::Passes;
 use crate::state::State;
 use crate::state::progress::Occasion;
 use crate::stats::EventCounters;
@@ -25,7 +25,7 @@ pub struct Hub {
 
 pub(crate) struct Shared {
     state: Mutex<State>,
-    pub(crate) history_cursor: Mutex<HistoryCursor>,
+    pub(crate) passes: Mutex<Passes>,
     /// Streams whose queue has room again for blocked watchers.
     unblocked_streams: Mutex<Vec<u64>>,
     driver: Mutex<Option<Waker>>,
@@ -47,7 +47,7 @@ impl Hub {
         Hub {
             shared: Arc::new(Shared {
                 state: Mutex::new(State::new(store, &options, reserve_bytes)),
-                history_cursor: Mutex::new(HistoryCursor::default()),
+                passes: Mutex::new(Passes::default()),
                 unblocked_streams: Mutex::new(Vec::new()),
                 driver: Mutex::new(None),
                 counters: Arc::new(EventCounters::default()),
@@ -92,9 +92,7 @@ impl Hub {
     /// Delivers the revision that a commit has left out of its changes. Call after [`Hub::publish`].
     #[doc(hidden)]
     pub fn publish_large(&self, revision: LargeRevision) {
-        self.shared
-            .with_state(|state, wakers| state.publish_large(revision, wakers));
-        self.shared.wake_driver();
+        self.shared.update(|state, _| state.publish_large(revision));
     }
 
     /// Does the work that is due: advances unsynced watchers by one step, and reports progress. Reads from disk, so
@@ -247,8 +245,7 @@ impl Shared {
             let result = update(&mut state, &mut wakers);
             (
                 result,
-                !state.unsynced.is_empty()
-                    || !state.overtaken.is_empty()
+                state.has_waiting()
                     || state.has_closed()
                     || state.ring.has_grown()
                     || state.progress_timer.has_unscheduled(),

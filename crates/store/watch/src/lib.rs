@@ -27,14 +27,14 @@
 //!   position: the events that it misses are in the store's history anyway. A client that stops reading therefore costs
 //!   a fixed amount of memory, and loses nothing.
 //! * An **unsynced** watcher is served by [`Hub::tick`] on another thread. It reads the history once for all watchers
-//!   near the same revision (`catch_up.rs`): from a ring of the newest revisions, or from the store.
+//!   that wait (`catch_up/mod.rs`): from a ring of the newest revisions, or from the store.
 //!
 //! A revision that changes many keys of many watchers makes them unsynced, because the apply thread must not visit every
 //! pair of a key and a watcher (`state/deliver.rs`).
 //!
-//! A revision that is too large to hold in memory, such as the deletion of a million keys, stays in the store. Its
-//! watchers stay synced, and their queues get a reference to it. Each client then reads it at its own pace
-//! (`state/large.rs`).
+//! A revision that is too large to hold in memory, such as the deletion of a million keys, stays in the store. The
+//! watchers that it may affect become unsynced too (`state/large.rs`). Those with too many events get a reference to it,
+//! and each client then reads it at its own pace.
 //!
 //! # Exactly once
 //!
@@ -43,7 +43,7 @@
 //! that arrives during a catch-up leaves the watcher unsynced for another pass. So no revision is skipped or sent twice.
 //!
 //! The history is not kept for ever. If a compaction passes the position of a watcher, the hub asks the store whether any
-//! compacted change was in its range (`overtaken.rs`). If the store proves that none was, the watcher continues after the
+//! compacted change was in its range (`catch_up/pass.rs`). If the store proves that none was, the watcher continues after the
 //! compacted revision. Otherwise the hub cancels it and names that revision, and the client has to list its keys again.
 //! It also cancels a watcher with `prev_kv` whose next event has lost its previous version to the compaction.
 //!
@@ -58,7 +58,7 @@
 //!
 //! A progress response says "you have seen everything up to revision R". Kubernetes serves reads from its cache on that
 //! promise. Such responses share the queue with the events, so they cannot overtake them. A stream with a watcher that
-//! is not synced gets none, because the statement would be false for that watcher.
+//! is not synced gets it later, because the statement would be false for that watcher.
 //!
 //! Watchers with `progress_notify` also get one after each compaction. A client that reconnects then resumes from a
 //! revision that still exists, however long its keys have been idle.
@@ -69,7 +69,6 @@ mod catch_up;
 mod error;
 mod hub;
 mod options;
-mod overtaken;
 #[cfg(all(test, feature = "shuttle"))]
 mod shuttle_tests;
 mod state;

@@ -4,11 +4,12 @@
 //! tombstones. When the rows become too many or too large, a step merges all of them into the first. Nothing is kept in
 //! memory, so the record always matches the view that it is read from, also after a crash or in another member's snapshot.
 
-use super::spans::{self, Span};
+use super::spans::{self, Span, SpanSet};
 use crate::{Error, HistoryGapBug, Result};
 use bytes::Bytes;
 use model::{KeyRange, Revision};
 use seeded_bugs::seeded_bug;
+use std::cmp::Reverse;
 use storage::{Batch, ColumnFamily, Snapshot};
 
 /// Key of the [`Extent`], and prefix of the numbered rows.
@@ -30,7 +31,7 @@ impl Deletions {
     }
 
     /// Adds them to the record in `rows`.
-    #[seeded_bug(HistoryGapBug::MergeDropsRecord, 0..extent.rows => 1..extent.rows)]
+    #[seeded_bug(HistoryGapBug::MergeDropsRecord, stored.iter() => stored[1..].iter())]
     pub(super) fn save(self, rows: &dyn Snapshot, batch: &mut Batch) -> Result<()> {
         if self.row.is_empty() {
             return Ok(());
@@ -43,9 +44,7 @@ impl Deletions {
             Extent { rows, appended_bytes }.save(batch);
             return Ok(());
         }
-        let stored: Vec<Bytes> = (0..extent.rows)
-            .map(|number| read_row(rows, number))
-            .collect::<Result<_>>()?;
+        let stored = extent.read_rows(rows)?;
         let all = stored.iter().map(|row| &row[..]).chain([&self.row[..]]);
         let mut spans = Vec::new();
         for row in all {
@@ -65,18 +64,35 @@ impl Deletions {
     }
 }
 
-/// Returns a revision that no recorded deletion in `range` comes after.
-pub(super) fn newest(rows: &dyn Snapshot, range: &KeyRange) -> Result<Revision> {
-    let mut newest = Revision(0);
-    for number in 0..Extent::load(rows)?.rows {
-        for span in Span::decode_all(&read_row(rows, number)?) {
-            let span = span?;
-            if span.revision > newest && span.overlaps(range) {
-                newest = span.revision;
-            }
+/// Takes the number, the range and the next revision of some watchers. Returns the numbers of those whose range may have a
+/// recorded deletion from that revision on.
+pub(super) fn missed_by(
+    rows: &dyn Snapshot,
+    mut watchers: Vec<(usize, &KeyRange, Revision)>,
+) -> Result<Vec<usize>> {
+    watchers.sort_unstable_by_key(|(_, _, next)| Reverse(*next));
+    let Some(&(_, _, oldest)) = watchers.last() else {
+        return Ok(Vec::new());
+    };
+    // A few watchers need not pay for sorting the whole record.
+    let is_near =
+        |span: &Span<'_>| watchers.len() > 8 || watchers.iter().any(|(_, range, _)| span.overlaps(range));
+    let stored = Extent::load(rows)?.read_rows(rows)?;
+    let mut spans = Vec::new();
+    for span in stored.iter().flat_map(|row| Span::decode_all(row)) {
+        spans.extend(Some(span?).filter(|span| span.revision >= oldest && is_near(span)));
+    }
+    spans.sort_unstable_by_key(|span| span.revision);
+    let (mut deleted, mut missed) = (SpanSet::default(), Vec::new());
+    for (number, range, next) in watchers {
+        while let Some(span) = spans.pop_if(|span| span.revision >= next) {
+            deleted.insert(span);
+        }
+        if deleted.overlaps(range) {
+            missed.push(number);
         }
     }
-    Ok(newest)
+    Ok(missed)
 }
 
 /// The size of the record.
@@ -101,6 +117,14 @@ impl Extent {
         }
     }
 
+    fn read_rows(&self, rows: &dyn Snapshot) -> Result<Vec<Bytes>> {
+        let read = |number| {
+            rows.get(ColumnFamily::Meta, &row_key(number))?
+                .ok_or_else(corrupt)
+        };
+        (0..self.rows).map(read).collect()
+    }
+
     fn save(&self, batch: &mut Batch) {
         let row = [self.rows.to_be_bytes(), self.appended_bytes.to_be_bytes()].concat();
         batch.put(ColumnFamily::Meta, KEY, row);
@@ -109,11 +133,6 @@ impl Extent {
 
 fn row_key(number: u32) -> Vec<u8> {
     [KEY, b"/", &number.to_be_bytes()].concat()
-}
-
-fn read_row(rows: &dyn Snapshot, number: u32) -> Result<Bytes> {
-    rows.get(ColumnFamily::Meta, &row_key(number))?
-        .ok_or_else(corrupt)
 }
 
 pub(super) fn corrupt() -> Error {

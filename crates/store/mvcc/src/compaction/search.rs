@@ -1,10 +1,11 @@
-//! Finds the newest compacted change in a range, so that a watcher which has missed nothing can continue.
+//! Finds out which watchers have missed a compacted change, so that the others can continue.
 //!
 //! The last change of a key up to the compacted revision is a put or a deletion. The store keeps such a put, because a
 //! read at that revision returns it. A deletion has a tombstone until a compaction step moves it to the
 //! [record of deletions](super::deletions). So puts cost a compaction nothing extra, and a search never has to wait for one.
 //!
-//! In return, a search reads the keys of its range once, which the client would otherwise have done with a list.
+//! In return, a search reads the keys of the watched ranges, which the clients would otherwise have done with lists. It
+//! reads each key once, however many ranges contain it, and leaves a range at the first change that its watchers have missed.
 
 use super::deletions;
 use super::floor::Floor;
@@ -15,73 +16,159 @@ use crate::{HistoryGapBug, Result, View};
 use bytes::Bytes;
 use model::{KeyRange, Revision, RevisionKey};
 use seeded_bugs::seeded_bug;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::ops::Bound;
+use std::sync::Arc;
 use storage::ColumnFamily;
 
-/// A search in steps, each of which can read a newer view of the same store.
+/// A search of one view for many watchers, in steps.
 #[doc(hidden)]
 pub struct CompactedSearch {
-    range: KeyRange,
-    /// The compacted revision at the first step.
-    end: Option<Revision>,
+    view: Arc<View>,
+    /// Ordered by the start of their ranges.
+    watchers: Vec<Watcher>,
+    /// Number of watchers whose range the search has reached.
+    reached: usize,
+    /// Those of them that are undecided, the one that is furthest behind first. They leave when they come to the top.
+    open: BinaryHeap<Reverse<(Revision, usize)>>,
     /// First key of the next step.
-    next: Bytes,
-    newest: Revision,
+    position: Bytes,
+}
+
+struct Watcher {
+    number: usize,
+    range: KeyRange,
+    next: Revision,
+    has_missed: bool,
+    /// A single key whose last change is known does not need the record of deletions, and is spared its merged spans.
+    is_known: bool,
 }
 
 impl CompactedSearch {
-    /// Begins a search.
-    pub fn new(range: KeyRange) -> CompactedSearch {
-        CompactedSearch {
-            next: range.start().clone(),
+    /// Begins a search for watchers, each of which is a range and the first revision that it has not seen.
+    pub fn new(view: Arc<View>, watchers: impl Iterator<Item = (KeyRange, Revision)>) -> CompactedSearch {
+        let mut watchers = Vec::from_iter(watchers.enumerate().map(|(number, (range, next))| Watcher {
+            number,
             range,
-            end: None,
-            newest: Revision(0),
+            next,
+            has_missed: false,
+            is_known: false,
+        }));
+        watchers.sort_by(|one, other| one.range.start().cmp(other.range.start()));
+        CompactedSearch {
+            view,
+            watchers,
+            reached: 0,
+            open: BinaryHeap::new(),
+            position: Bytes::new(),
         }
     }
 
-    /// Returns the range that is searched.
-    pub fn range(&self) -> &KeyRange {
-        &self.range
-    }
-
-    /// Returns the newest compacted revision found so far that may have changed the range.
-    pub fn newest(&self) -> Revision {
-        self.newest
-    }
-
-    /// Reads up to `keys` keys. At the end, returns a revision up to which the range had no change after
-    /// [`CompactedSearch::newest`].
-    #[seeded_bug(HistoryGapBug::LaterCompactionTrusted, Ok(Some(end)) => Ok(Some(view.compacted)))]
-    pub fn step(&mut self, view: &View, keys: usize) -> Result<Option<Revision>> {
-        let end = *self.end.get_or_insert(view.compacted);
+    /// Reads up to `keys` keys. At the end, returns for each watcher whether it may have missed a change up to and
+    /// including the view's compacted revision.
+    pub fn step(&mut self, mut keys: usize) -> Result<Option<Vec<bool>>> {
+        let view = self.view.clone();
         let rows = &*view.snapshot;
-        let floor = Floor::load(rows, &StoreMeta::load(rows)?, &CompactionProgress::load(rows)?)?;
-        self.newest = self.newest.max(floor.0);
-
-        let (from, mut history) = (self.next.clone(), KeyHistory::new(&view.reader()));
-        let mut cursor = rows.scan(
-            ColumnFamily::Current,
-            (Bound::Included(&from), self.range.bounds().1),
-        )?;
-        let (mut read, mut has_change) = (0, false);
-        while let Some((key, row)) = cursor.next()? {
-            if read == keys {
-                self.next = Bytes::copy_from_slice(key);
-                return Ok(None);
+        let Floor(floor) = Floor::load(rows, &StoreMeta::load(rows)?, &CompactionProgress::load(rows)?)?;
+        while keys > 0 {
+            match (self.open.peek(), self.watchers.get(self.reached)) {
+                (Some(&Reverse((_, leader))), _) => self.read_range(&view, leader, floor, &mut keys)?,
+                (None, Some(watcher)) => {
+                    self.position = watcher.range.start().clone();
+                    self.reach(&self.position.clone(), floor);
+                }
+                (None, None) => return self.finish().map(Some),
             }
-            read += 1;
-            let change = last_change(view, &mut history, key, &Row::parse(row)?)?;
-            has_change |= change.is_some();
-            self.newest = self.newest.max(change.unwrap_or_default());
         }
-        // The record comes last, because it gets the tombstones that are removed between two steps. A single key with
-        // a change does not need it, and is spared its merged spans.
-        if !(has_change && matches!(self.range, KeyRange::Single(_))) {
-            self.newest = self.newest.max(deletions::newest(rows, &self.range)?);
-        }
-        Ok(Some(end))
+        Ok(None)
     }
+
+    /// Opens the ranges that begin at `key` or before.
+    fn reach(&mut self, key: &[u8], floor: Revision) {
+        while let Some(watcher) = self
+            .watchers
+            .get_mut(self.reached)
+            .filter(|it| &it.range.start()[..] <= key)
+        {
+            watcher.has_missed = watcher.next <= floor;
+            if !watcher.has_missed {
+                self.open.push(Reverse((watcher.next, self.reached)));
+            }
+            self.reached += 1;
+        }
+    }
+
+    /// Reads the range of the top watcher, for all watchers, until that one is decided or `keys` are used up.
+    #[seeded_bug(HistoryGapBug::InnerRangeOverlooked, self.reach(key, floor) => ())]
+    fn read_range(&mut self, view: &View, leader: usize, floor: Revision, keys: &mut usize) -> Result<()> {
+        let (range, from) = (self.watchers[leader].range.clone(), self.position.clone());
+        if !range.contains(&from) {
+            self.open.pop();
+            return Ok(());
+        }
+        let mut history = KeyHistory::new(&view.reader());
+        let mut cursor = view
+            .snapshot
+            .scan(ColumnFamily::Current, (Bound::Included(&from), range.bounds().1))?;
+        while let Some((key, row)) = cursor.next()? {
+            self.reach(key, floor);
+            if let Some(change) = last_change(view, &mut history, key, &Row::parse(row)?)? {
+                self.note_change(key, change);
+            }
+            *keys -= 1;
+            if *keys == 0 || self.watchers[leader].has_missed {
+                self.advance(successor(key), floor);
+                return Ok(());
+            }
+        }
+        *keys -= 1;
+        match range {
+            KeyRange::Single(key) => self.advance(successor(&key), floor),
+            KeyRange::Interval(_, end) => self.advance(end, floor),
+            KeyRange::From(_) => {
+                // No keys are left for any range.
+                let last = self.watchers[self.watchers.len() - 1].range.start().clone();
+                self.advance(last, floor);
+                self.open.clear();
+            }
+        }
+        Ok(())
+    }
+
+    fn advance(&mut self, position: Bytes, floor: Revision) {
+        self.reach(&position, floor);
+        self.position = position;
+    }
+
+    fn note_change(&mut self, key: &[u8], change: Revision) {
+        let reached = self.watchers[..self.reached].iter_mut().rev();
+        for watcher in reached.take_while(|watcher| watcher.range.start() == key) {
+            watcher.is_known = matches!(watcher.range, KeyRange::Single(_));
+        }
+        while let Some(&Reverse((_, top))) = self.open.peek().filter(|top| top.0.0 <= change) {
+            self.open.pop();
+            self.watchers[top].has_missed = self.watchers[top].range.contains(key);
+        }
+    }
+
+    fn finish(&mut self) -> Result<Vec<bool>> {
+        self.watchers.sort_unstable_by_key(|watcher| watcher.number);
+        let mut has_missed = Vec::from_iter(self.watchers.iter().map(|watcher| watcher.has_missed));
+        let undecided = self
+            .watchers
+            .iter()
+            .filter(|watcher| !watcher.has_missed && !watcher.is_known);
+        let undecided = undecided.map(|watcher| (watcher.number, &watcher.range, watcher.next));
+        for number in deletions::missed_by(&*self.view.snapshot, undecided.collect())? {
+            has_missed[number] = true;
+        }
+        Ok(has_missed)
+    }
+}
+
+fn successor(key: &[u8]) -> Bytes {
+    [key, &[0]].concat().into()
 }
 
 /// Returns the last change of a key up to the compacted revision, unless that is a deletion without a tombstone.

@@ -11,6 +11,7 @@ use super::deletions::corrupt;
 use crate::Result;
 use model::{KeyRange, Revision};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::ops::Bound;
 
 /// Longer keys are cut, and stand for all keys that begin in the same way.
@@ -100,6 +101,34 @@ impl<'a> Span<'a> {
     fn extend(&mut self, later: &Span<'a>) {
         self.last = self.last.max(later.last);
         self.revision = self.revision.max(later.revision);
+    }
+}
+
+/// The keys of some spans, as disjoint spans by their first key.
+#[derive(Default)]
+pub(super) struct SpanSet<'a>(BTreeMap<&'a [u8], Span<'a>>);
+
+impl<'a> SpanSet<'a> {
+    pub(super) fn insert(&mut self, mut span: Span<'a>) {
+        while let Some(other) = self
+            .last_before(Bound::Included(span.last))
+            .filter(|other| other.last >= span.first)
+        {
+            self.0.remove(other.first);
+            span.first = span.first.min(other.first);
+            span.extend(&other);
+        }
+        self.0.insert(span.first, span);
+    }
+
+    pub(super) fn overlaps(&self, range: &KeyRange) -> bool {
+        self.last_before(range.bounds().1)
+            .is_some_and(|span| span.overlaps(range))
+    }
+
+    fn last_before(&self, end: Bound<&[u8]>) -> Option<Span<'a>> {
+        let (_, span) = self.0.range::<[u8], _>((Bound::Unbounded, end)).next_back()?;
+        Some(*span)
     }
 }
 

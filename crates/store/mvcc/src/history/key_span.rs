@@ -1,4 +1,4 @@
-//! Lets readers skip changes that cannot have their keys.
+//! Lets watchers skip a large revision that cannot have their keys.
 
 use crate::SpillBug;
 use model::KeyRange;
@@ -18,7 +18,7 @@ impl KeySpan {
         }
     }
 
-    #[seeded_bug(SpillBug::PartSkipped, range.contains(lowest) => false)]
+    #[seeded_bug(SpillBug::LowestKeyOverlooked, range.contains(lowest) => false)]
     pub(super) fn overlaps(&self, range: &KeyRange) -> bool {
         let Some([lowest, highest]) = &self.0 else {
             return false;

@@ -74,7 +74,7 @@ impl View {
     ///
     /// Rejects a `from` below the compacted revision.
     pub fn changes(&self, from: Revision, limit: ChangesLimit) -> Result<Vec<Arc<RevisionChanges>>> {
-        Ok(events::changes(self, from, limit, usize::MAX)?.0)
+        events::changes(self, from, limit)
     }
 
     /// Returns up to `limit` keys of `range` at `revision` (0 or less: newest), starting at `from` if given. Ends earlier

@@ -43,8 +43,8 @@ seeded_bugs::declare! {
         RecordsKept,
         /// A compaction step publishes the first part of a request.
         CompactionPublishes,
-        /// A watcher misses the events at the beginning of a part.
-        PartSkipped,
+        /// A watcher misses a large revision whose lowest key is in its range.
+        LowestKeyOverlooked,
         /// An undo record has the next row in place of one that does not exist.
         NeighbourRecorded,
         /// An undo record lacks the rows that need lookups.

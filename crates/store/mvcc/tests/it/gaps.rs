@@ -75,7 +75,7 @@ fn play(seed: u64) -> u64 {
         match world.random.below(100) {
             0 | 1 if has_operator => world.intervene(),
             2 => world.restart(),
-            3..30 if step + 300 >= steps => continued += u64::from(world.resume()),
+            3..30 if step + 300 >= steps => continued += world.resume(),
             _ => world.work(),
         }
     }
@@ -317,56 +317,50 @@ impl World {
         Fixture::open(backend.crash())
     }
 
-    /// Lets a client return. Returns whether it has continued from a compacted revision.
-    fn resume(&mut self) -> bool {
-        let compacted = self.fixture.view().compacted().0;
-        let number = self.random.below(self.clients.len() as u64 + 1) as usize;
-        if self
-            .clients
-            .get(number)
-            .is_none_or(|client| client.next >= compacted)
-        {
-            return false;
-        }
-        let client = self.clients.swap_remove(number);
-        let mut search = CompactedSearch::new(client.range.clone());
-        let end = loop {
-            match search.step(&self.fixture.view(), 1).unwrap() {
-                Some(end) => break end.0,
-                None => (0..self.random.below(12)).for_each(|_| self.work()),
+    /// Lets some clients return together. Returns how many have continued from a compacted revision.
+    fn resume(&mut self) -> u64 {
+        let view = self.fixture.view();
+        let compacted = view.compacted().0;
+        let returns = |client: &mut Client| client.next < compacted && self.random.percent(60);
+        let clients = Vec::from_iter(self.clients.extract_if(.., returns));
+        let watchers = clients
+            .iter()
+            .map(|client| (client.range.clone(), Revision(client.next)));
+        let mut search = CompactedSearch::new(view, watchers);
+        let (history, is_untouched) = (self.history.clone(), self.is_untouched);
+        let has_missed = loop {
+            match search.step(1 + self.random.below(4) as usize).unwrap() {
+                Some(has_missed) => break has_missed,
+                None => (0..self.random.below(3)).for_each(|_| self.work()),
             }
         };
-        let relevant = |history: &History, end: i64| {
-            let concerns =
-                |entry: &Entry| !matches!(entry, Entry::Write(key, _) if !client.range.contains(key));
-            Vec::from_iter(
-                history
-                    .iter()
-                    .filter(|(at, entry)| *at <= end && concerns(entry))
-                    .cloned(),
-            )
-        };
-        let seen = relevant(&client.seen, end);
-        if search.newest().0 >= client.next {
-            let compacted = self.fixture.view().compacted().0;
-            assert!(
-                !self.is_untouched || seen != relevant(&self.history, compacted),
-                "{:?} from {} is canceled without a reason",
-                client.range,
-                client.next
+        let mut continued = 0;
+        for (client, has_missed) in clients.into_iter().zip(has_missed) {
+            let (seen, actual) = (
+                client.relevant(&client.seen, compacted),
+                client.relevant(&history, compacted),
             );
-            return false;
+            let (range, next) = (&client.range, client.next);
+            if has_missed {
+                assert!(
+                    !is_untouched || seen != actual,
+                    "{range:?} from {next} is canceled without a reason"
+                );
+            } else {
+                assert_eq!(seen, actual, "{range:?} from {next}");
+                self.clients.push(client);
+                continued += 1;
+            }
         }
-        assert!(end >= compacted);
-        assert_eq!(
-            seen,
-            relevant(&self.history, end),
-            "{:?} from {}",
-            client.range,
-            client.next
-        );
-        self.clients.push(client);
-        true
+        continued
+    }
+}
+
+impl Client {
+    fn relevant(&self, history: &History, end: i64) -> History {
+        let concerns = |entry: &Entry| !matches!(entry, Entry::Write(key, _) if !self.range.contains(key));
+        let relevant = history.iter().filter(|(at, entry)| *at <= end && concerns(entry));
+        relevant.cloned().collect()
     }
 }
 

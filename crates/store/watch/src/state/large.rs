@@ -1,12 +1,9 @@
-//! Delivers revisions whose events stay in the store.
+//! Revisions whose events stay in the store.
 
 use super::State;
-use super::watcher::{Entry, SyncState};
-use crate::stream::queue::EnqueueResult;
 use model::Revision;
-use mvcc::{LargeRevision, Read};
+use mvcc::LargeRevision;
 use std::sync::{Arc, Weak};
-use std::task::Waker;
 use std::time::Duration;
 
 /// Time in which clients can read a large revision despite a compaction. Meanwhile the store frees no space.
@@ -37,8 +34,8 @@ impl HeldViews {
 }
 
 impl State {
-    /// Like [`State::publish`]. It visits all watchers, which takes far less time than the revision did.
-    pub(crate) fn publish_large(&mut self, large: LargeRevision, wakers: &mut Vec<Waker>) {
+    /// Leaves a revision to the catch-up. It visits all watchers, which takes far less time than the revision did.
+    pub(crate) fn publish_large(&mut self, large: LargeRevision) {
         let revision = large.revision();
         if revision <= self.revision {
             return;
@@ -46,27 +43,10 @@ impl State {
         if revision != self.revision.next() {
             self.skip_to_revision(Revision(revision.0 - 1));
         }
-        self.revision = revision;
-        self.ring.reset(revision);
-        let large = self.held_views.share(large);
-        let is_compacted = self.store.view().compacted() >= revision;
-        for id in self.watchers.synced() {
-            let is_affected =
-                |entry: &&Entry| entry.next <= revision && large.may_change(&entry.watcher.range);
-            let Some(Entry { watcher, .. }) = self.watchers.get(id).filter(is_affected) else {
-                continue;
-            };
-            if is_compacted && watcher.prev_kv {
-                self.cancel_without_previous(id, revision, wakers);
-                continue;
-            }
-            let is_full = watcher.queue.enqueue_stored(watcher, &large, wakers) == EnqueueResult::Full;
-            if is_full {
-                self.unschedule_watcher(id);
-                if let Some(entry) = self.watchers.get_mut(id) {
-                    (entry.next, entry.sync_state) = (revision, SyncState::Blocked);
-                }
-            }
+        let synced = self.synced;
+        self.unsync(revision, |range| large.may_change(range));
+        if self.synced < synced {
+            self.unread_large.push_back(large);
         }
     }
 }

@@ -21,12 +21,12 @@ use crate::Stats;
 use crate::options::Options;
 use crate::stream::queue::{Queue, UnsentResponses};
 use index::{Id, Index};
-use model::Revision;
-use mvcc::{Read, RevisionChanges, Store};
+use model::{KeyRange, Revision};
+use mvcc::{LargeRevision, Read, RevisionChanges, Store};
 use progress::ProgressTimer;
 use ring::{RevisionEvents, Ring};
 use seeded_bugs::{SeededBug, seeded_bug};
-use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map};
 use std::sync::Arc;
 use std::task::Waker;
 use watcher::{Entry, SyncState, WatcherSlab};
@@ -43,8 +43,8 @@ pub(crate) struct State {
     pub streams: BTreeMap<u64, Stream>,
     pub progress_timer: ProgressTimer,
     pub held_views: large::HeldViews,
-    /// While watchers are [`SyncState::CatchingUp`]: the streams that have requested their progress meanwhile.
-    pub deferred_progress: Option<BTreeSet<u64>>,
+    /// Large revisions whose watchers wait for a pass.
+    pub(crate) unread_large: VecDeque<LargeRevision>,
     /// Watchers of closed streams that are still to be removed.
     closed: Vec<btree_map::IntoValues<i64, Id>>,
     pub(super) index: Index,
@@ -65,6 +65,8 @@ pub(crate) struct Stream {
     pub progress_watchers: usize,
     pub next_id: i64,
     pub synced: usize,
+    /// Whether a request for progress waits for watchers that are not synced.
+    pub(crate) awaits_progress: bool,
     /// Start revisions and ids of the watchers that waited for a later revision at the last progress request.
     pub not_started: BTreeSet<(Revision, i64)>,
 }
@@ -92,7 +94,7 @@ impl State {
             streams: BTreeMap::new(),
             progress_timer,
             held_views: Default::default(),
-            deferred_progress: None,
+            unread_large: VecDeque::new(),
             closed: Vec::new(),
             index: Index::large(),
             synced: 0,
@@ -114,6 +116,11 @@ impl State {
         self.synced < self.watchers.len()
     }
 
+    /// Returns whether some watcher waits for a pass.
+    pub(crate) fn has_waiting(&self) -> bool {
+        !self.unsynced.is_empty() || !self.overtaken.is_empty() || !self.unread_large.is_empty()
+    }
+
     pub fn open(&mut self, queue: Arc<Queue>) -> u64 {
         self.streams_opened += 1;
         let stream = Stream {
@@ -122,6 +129,7 @@ impl State {
             progress_watchers: 0,
             next_id: 0,
             synced: 0,
+            awaits_progress: false,
             not_started: BTreeSet::new(),
         };
         self.streams.insert(self.streams_opened, stream);
@@ -185,7 +193,11 @@ impl State {
     /// Moves the hub to revision `to`, which the store reached without published changes. Synced watchers read the
     /// history.
     pub fn skip_to_revision(&mut self, to: Revision) {
-        let to = to.max(self.revision);
+        self.unsync(to.max(self.revision), |_| true);
+    }
+
+    /// Moves the hub to revision `to`, and lets the synced watchers of the affected ranges read the history.
+    fn unsync(&mut self, to: Revision, is_affected: impl Fn(&KeyRange) -> bool) {
         let reached = self.revision.next();
         self.revision = to;
         self.ring.reset(to);
@@ -194,7 +206,7 @@ impl State {
                 continue;
             };
             let next = entry.next.max(reached);
-            if next <= to {
+            if next <= to && is_affected(&entry.watcher.range) {
                 self.unschedule_watcher(id);
                 if let Some(entry) = self.watchers.get_mut(id) {
                     entry.next = next;

@@ -156,12 +156,6 @@ impl State {
         watcher.queue.enqueue_control(response, Some(&watcher), wakers);
     }
 
-    /// Cancels a watcher whose events in the `compacted` revision have lost their previous versions. Clients restart from the
-    /// revision in the response, so it names the next one. With `compacted`, they would be canceled again and again.
-    pub(crate) fn cancel_without_previous(&mut self, id: Id, compacted: Revision, wakers: &mut Vec<Waker>) {
-        self.cancel_compacted(id, compacted.next(), wakers);
-    }
-
     /// Cancels the watchers that have waited for a revision which a recovery has now skipped.
     pub fn cancel_lost(&mut self, wakers: &mut Vec<Waker>) {
         let view = self.store.view();
@@ -173,18 +167,16 @@ impl State {
         }
     }
 
-    /// Sends a progress response for all watchers of a stream, unless one is unsynced or waits for its start revision.
+    /// Sends a progress response for all watchers of a stream, unless one waits for its start revision. If one is not
+    /// synced, the response follows when it has caught up.
     #[seeded_bug(SeededBug::ProgressBeforeEvents, has_unsynced => false)]
     pub fn report_progress(&mut self, stream_id: u64, wakers: &mut Vec<Waker>) {
         let Some(stream) = self.streams.get_mut(&stream_id) else {
             return;
         };
         let has_unsynced = stream.synced < stream.ids.len();
-        if stream.ids.is_empty() || has_unsynced {
-            // The client can receive the last events of a batch before its watcher counts as synced.
-            if let Some(deferred) = &mut self.deferred_progress {
-                deferred.insert(stream_id);
-            }
+        stream.awaits_progress = has_unsynced;
+        if stream.ids.is_empty() || stream.awaits_progress {
             return;
         }
         while stream

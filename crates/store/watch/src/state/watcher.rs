@@ -19,8 +19,7 @@ pub(crate) struct Watcher {
     pub prev_kv: bool,
     pub fragment: bool,
     pub progress_notify: bool,
-    puts: bool,
-    deletes: bool,
+    kinds: Kinds,
     pub queue: Arc<Queue>,
     cancelled: AtomicBool,
 }
@@ -35,28 +34,32 @@ impl Watcher {
             prev_kv: request.prev_kv,
             fragment: request.fragment,
             progress_notify: request.progress_notify,
-            puts: !filtered(FilterType::Noput),
-            deletes: !filtered(FilterType::Nodelete),
+            kinds: Kinds {
+                puts: !filtered(FilterType::Noput),
+                deletes: !filtered(FilterType::Nodelete),
+            },
             queue,
             cancelled: AtomicBool::new(false),
         }
     }
 
     pub fn wants(&self, kind: EventKind) -> bool {
-        match kind {
-            EventKind::Put => self.puts,
-            EventKind::Delete => self.deletes,
-        }
+        self.kinds.contains(kind)
     }
 
     /// Returns range, filters and `prev_kv`. Watchers with equal specs receive identical events.
-    pub fn spec(&self) -> WatchSpec<'_> {
+    pub fn spec(&self) -> WatchSpec {
         WatchSpec {
-            range: &self.range,
-            puts: self.puts,
-            deletes: self.deletes,
+            range: self.range.clone(),
+            kinds: self.kinds,
             prev_kv: self.prev_kv,
         }
+    }
+
+    /// Returns the oldest revision whose events are complete for this watcher. A cancellation names it, because clients
+    /// restart from there.
+    pub(crate) fn oldest_revision(&self, compacted: Revision) -> Revision {
+        if self.prev_kv { compacted.next() } else { compacted }
     }
 
     /// Makes the queue reject further events for this watcher. Call it with the queue locked, so that no event follows
@@ -72,11 +75,26 @@ impl Watcher {
 
 /// Range, filters and `prev_kv` of a watcher; see [`Watcher::spec`].
 #[derive(PartialEq, Eq, Hash)]
-pub(crate) struct WatchSpec<'a> {
-    range: &'a KeyRange,
+pub(crate) struct WatchSpec {
+    pub(crate) range: KeyRange,
+    pub(crate) kinds: Kinds,
+    pub(crate) prev_kv: bool,
+}
+
+/// The kinds of events that pass a watcher's filters.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct Kinds {
     puts: bool,
     deletes: bool,
-    prev_kv: bool,
+}
+
+impl Kinds {
+    pub(crate) fn contains(self, kind: EventKind) -> bool {
+        match kind {
+            EventKind::Put => self.puts,
+            EventKind::Delete => self.deletes,
+        }
+    }
 }
 
 /// Returns the requested range. The keys are copied, because those of the request share the memory of everything that
@@ -110,7 +128,7 @@ pub(crate) struct Entry {
     /// Id of its stream.
     pub stream: u64,
     /// First revision that was not delivered yet. Not updated while the watcher is synced: it has then received
-    /// everything up to the hub's revision, or waits for a later one.
+    /// everything up to the hub's revision, or waits for a later one. Not updated during a pass either.
     pub next: Revision,
     pub sync_state: SyncState,
     /// Whether it received no event since the stream's last progress report.
@@ -126,7 +144,7 @@ pub(crate) enum SyncState {
     Overtaken,
     /// Behind, and waits to be caught up.
     Unsynced,
-    /// Being caught up, without the hub's lock.
+    /// In a pass, which serves it without the hub's lock.
     CatchingUp,
     /// Waits for room in the stream's queue (etcd: victim).
     Blocked,
@@ -181,9 +199,17 @@ impl WatcherSlab {
 
     pub fn remove(&mut self, id: Id) -> Option<Entry> {
         let entry = self.entries.get_mut(id as usize)?.take()?;
-        self.set_bytes(self.bytes - watcher_bytes(&entry.watcher.range));
+        // Otherwise its pass still holds it.
+        if entry.sync_state != SyncState::CatchingUp {
+            self.release(&entry.watcher);
+        }
         self.free.push(id);
         Some(entry)
+    }
+
+    /// Stops counting the memory of a removed watcher.
+    pub(crate) fn release(&mut self, watcher: &Watcher) {
+        self.set_bytes(self.bytes - watcher_bytes(&watcher.range));
     }
 
     /// Returns the synced watchers.

@@ -77,8 +77,8 @@ impl WatchSender {
         })
     }
 
-    /// Requests a progress response for the stream. Nothing is sent while one of its watchers is unsynced, and the
-    /// client has to ask again.
+    /// Requests a progress response for the stream. It waits for watchers that are catching up. Nothing is sent
+    /// while one has not reached its start revision, and the client has to ask again.
     pub fn request_progress(&self) {
         self.shared
             .update(|state, wakers| state.report_progress(self.stream, wakers));

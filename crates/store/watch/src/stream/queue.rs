@@ -15,6 +15,7 @@ use model::{Revision, pb};
 use mvcc::LargeRevision;
 use seeded_bugs::seeded_bug;
 use std::collections::{HashSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
@@ -249,11 +250,12 @@ impl Queue {
         EnqueueResult::Queued
     }
 
-    /// Queues a reference to a large revision.
+    /// Queues a reference to the events at some positions of a large revision.
     pub(crate) fn enqueue_stored(
         &self,
         watcher: &Arc<Watcher>,
-        revision: &Arc<LargeRevision>,
+        revision: Arc<LargeRevision>,
+        runs: &Arc<[Range<i64>]>,
         wakers: &mut Vec<Waker>,
     ) -> EnqueueResult {
         let mut inner = self.inner.lock();
@@ -274,7 +276,8 @@ impl Queue {
         };
         let stored = StoredResponse {
             message,
-            revision: revision.clone(),
+            revision,
+            runs: runs.clone(),
             watcher: watcher.clone(),
             next: 0,
         };
@@ -462,7 +465,7 @@ impl Queue {
 }
 
 /// Memory of an event in addition to its bytes.
-const EVENT_OVERHEAD: usize = std::mem::size_of::<bytes::Bytes>();
+pub(crate) const EVENT_OVERHEAD: usize = std::mem::size_of::<bytes::Bytes>();
 
 impl Inner {
     fn responses_max(&self, queue: &Queue) -> usize {

@@ -6,15 +6,17 @@ use crate::state::watcher::Watcher;
 use bytes::Bytes;
 use model::pb::etcdserverpb::WatchResponse;
 use mvcc::{LargeRevision, StoredEvent};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-/// The events of one large revision for one watcher. There may be none. Reading them can wait for the disk.
+/// The events of one large revision for one watcher. Reading them can wait for the disk.
 #[doc(hidden)]
 pub struct StoredResponse {
     /// The response without its events.
     pub message: WatchResponse,
     pub(crate) revision: Arc<LargeRevision>,
+    /// Ranges of positions in the revision, outside of which the watcher has no events.
+    pub(crate) runs: Arc<[Range<i64>]>,
     pub(crate) watcher: Arc<Watcher>,
     /// Position of the first event that has not been read.
     pub(crate) next: i64,
@@ -41,7 +43,7 @@ impl StoredResponse {
     pub fn size(&self) -> Result<StoredSize, Error> {
         let mut size = StoredSize::default();
         self.visit(|event| {
-            let len = field_len(event.encoded_len());
+            let len = field_len(event.encoded_len(self.watcher.prev_kv)?);
             (size.total, size.largest) = (size.total + len, size.largest.max(len));
             Ok(ControlFlow::Continue(()))
         })?;
@@ -52,12 +54,12 @@ impl StoredResponse {
     pub fn read(&mut self, bytes_max: usize) -> Result<Vec<Bytes>, Error> {
         let (mut events, mut bytes, mut next) = (Vec::new(), 0, self.next);
         self.visit(|event| {
-            bytes += field_len(event.encoded_len());
+            bytes += field_len(event.encoded_len(self.watcher.prev_kv)?);
             if bytes > bytes_max && !events.is_empty() {
                 return Ok(ControlFlow::Break(()));
             }
-            events.push(event.encode()?);
-            next = event.sub() + 1;
+            events.push(event.encode(self.watcher.prev_kv)?);
+            next = event.at.sub + 1;
             Ok(ControlFlow::Continue(()))
         })?;
         self.next = next;
@@ -67,17 +69,24 @@ impl StoredResponse {
 
     fn visit(
         &self,
-        mut visit: impl FnMut(StoredEvent<'_>) -> mvcc::Result<ControlFlow<()>>,
+        mut visit: impl FnMut(&StoredEvent<'_>) -> mvcc::Result<ControlFlow<()>>,
     ) -> mvcc::Result<()> {
-        let watcher = &self.watcher;
-        self.revision.visit(
-            &watcher.range,
-            self.next,
-            watcher.prev_kv,
-            &mut |event| match watcher.wants(event.kind()) {
-                true => visit(event),
-                false => Ok(ControlFlow::Continue(())),
-            },
-        )
+        let (watcher, mut flow) = (&self.watcher, ControlFlow::Continue(()));
+        for run in &self.runs[self.runs.partition_point(|run| run.end <= self.next)..] {
+            self.revision
+                .visit(run.start.max(self.next)..run.end, &mut |event| {
+                    if watcher.range.contains(event.key)
+                        && watcher.wants(event.kind())
+                        && !event.is_superseded()?
+                    {
+                        flow = visit(event)?;
+                    }
+                    Ok(flow)
+                })?;
+            if flow.is_break() {
+                break;
+            }
+        }
+        Ok(())
     }
 }

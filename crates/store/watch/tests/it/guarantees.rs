@@ -443,7 +443,10 @@ proptest! {
         run.world.store.limit_revision_bytes(revision_bytes);
         run.memory = Some(Arc::new(ScarceMemory::default()));
         run.step(Step::Open);
-        steps.into_iter().for_each(|step| run.step(step));
+        for step in steps {
+            run.step(step);
+            run.world.hub.check_invariants();
+        }
         run.finish();
     }
 }
@@ -459,6 +462,9 @@ fn check_guarantees_with_reserve() {
         run.world = World::with_reserve(options, reserve_bytes);
         if case % 4 == 0 {
             run.memory = Some(Arc::new(ScarceMemory::default()));
+            run.world
+                .store
+                .limit_revision_bytes([usize::MAX, 0, 400, 700][case / 4 % 4]);
         }
         run.step(Step::Open);
         for step in steps {
@@ -475,5 +481,11 @@ fn the_guarantees_hold_with_a_reserve() {
 }
 
 seeded_bugs::test_detection!(the_guarantees_find_each_seeded_bug, watch::WatchBug, || {
-    std::panic::catch_unwind(check_guarantees_with_reserve).is_err()
+    let checks = [
+        check_guarantees_with_reserve,
+        crate::overtaken::check_compaction_during_search,
+    ];
+    checks
+        .into_iter()
+        .any(|check| std::panic::catch_unwind(check).is_err())
 });

@@ -93,3 +93,33 @@ fn many_watchers_continue_after_a_snapshot_with_a_compaction() {
     let stats = world.hub.stats();
     assert_eq!((stats.watchers, stats.slow_watchers), (1500, 0));
 }
+
+pub(crate) fn check_compaction_during_search() {
+    let mut world = World::new(Options::default());
+    let start = (0..50)
+        .map(|number| put(&mut world, &format!("quiet/{number}")))
+        .last()
+        .unwrap()
+        + 1;
+    put(&mut world, "noise");
+    let compacted = put(&mut world, "noise");
+    world.compact(compacted).unwrap();
+    let (sender, mut responses) = world.hub.open(StreamOptions::default());
+    sender.create(&request("quiet/", start));
+    world.hub.tick(world.now).unwrap();
+    let missed = put(&mut world, "quiet/0");
+    let compacted = put(&mut world, "noise");
+    world.compact(compacted).unwrap();
+    world.settle();
+    let events = Vec::from_iter(world::drain(&mut responses).iter().flat_map(world::events));
+    assert_eq!(
+        Vec::from_iter(events.iter().map(|event| event.kv.mod_revision)),
+        [missed]
+    );
+}
+
+/// Fault: a search also vouches for a change that is made and compacted while it runs.
+#[test]
+fn a_change_that_is_compacted_during_the_search_is_delivered() {
+    check_compaction_during_search();
+}

@@ -9,10 +9,12 @@ use prost::Message;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
+use storage::faulty::FaultyBackend;
 use storage::memory::MemoryBackend;
 use watch::{Hub, Options, WatchReceiver};
 
 pub struct World {
+    pub(crate) backend: Arc<FaultyBackend>,
     pub store: Store,
     pub writer: Writer,
     pub hub: Hub,
@@ -32,10 +34,11 @@ impl World {
     }
 
     pub fn with_reserve(options: Options, reserve_bytes: usize) -> World {
-        let backend = Arc::new(MemoryBackend::new());
-        let (store, writer) = Store::open(backend, mvcc::Options::default()).unwrap();
+        let backend = Arc::new(FaultyBackend::new(Arc::new(MemoryBackend::new())));
+        let (store, writer) = Store::open(backend.clone(), mvcc::Options::default()).unwrap();
         World {
             hub: Hub::with_reserve(store.clone(), options, reserve_bytes),
+            backend,
             store,
             writer,
             now: Duration::ZERO,
@@ -47,6 +50,9 @@ impl World {
         let revision = self.stage(ops);
         let changes = self.writer.commit().unwrap();
         self.hub.publish(changes);
+        if let Some(large) = self.writer.take_large_revision() {
+            self.hub.publish_large(large);
+        }
         revision
     }
 

@@ -5,7 +5,7 @@ use crate::engines::{Engine, RocksDb};
 use crate::support::Fixture;
 use bytes::Bytes;
 use model::Revision;
-use mvcc::{ChangesLimit, History, LargeRevision, Read, SpillBug};
+use mvcc::{LargeRevision, Read, SpillBug};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use storage::ColumnFamily;
@@ -69,14 +69,9 @@ pub(super) fn play<E: Engine>(seed: u64) -> usize {
         run.check();
         let (store, view) = (&run.fixture.store, run.fixture.view());
         assert_eq!(view.snapshot().get(ColumnFamily::Lease, b"row").unwrap(), foreign);
-        let limit = ChangesLimit {
-            revisions: 1,
-            bytes: 0,
-        };
         let from = Revision(view.compacted().0.max(1) + run.random.below(2) as i64);
-        if let History::Large(revision) = store.history(&view, from, limit).unwrap() {
-            run.compare_events(&revision);
-        }
+        let revision = LargeRevision::new(store.clone(), view, from);
+        run.compare_events(&revision);
     }
     large
 }
@@ -117,10 +112,13 @@ impl<E: Engine> Run<E> {
             assert!(revision.may_change(&range) || expected.is_empty());
             let mut next = Some(0);
             while let Some(from) = next.take() {
-                let visited = revision.visit(&range, from, true, &mut |event| {
-                    found.push(event.encode()?);
-                    assert_eq!(event.encoded_len(), event.encode()?.len());
-                    next = self.random.percent(50).then_some(event.sub() + 1);
+                let visited = revision.visit(from..i64::MAX, &mut |event| {
+                    if !range.contains(event.key) || event.is_superseded()? {
+                        return Ok(ControlFlow::Continue(()));
+                    }
+                    found.push(event.encode(true)?);
+                    assert_eq!(event.encoded_len(true)?, event.encode(true)?.len());
+                    next = self.random.percent(50).then_some(event.at.sub + 1);
                     Ok(next.map_or(ControlFlow::Continue(()), |_| ControlFlow::Break(())))
                 });
                 visited.unwrap();

@@ -1,0 +1,274 @@
+//! The work for watchers that are behind, counted in reads of the store and in steps of the driver.
+
+use crate::world::{self, Op, World};
+use model::KeyRange;
+use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use storage::faulty::Operation;
+use watch::{Options, StreamOptions, WatchReceiver, WatchSender};
+
+/// Returns a world whose history is only in the store.
+fn without_ring() -> World {
+    World::new(Options {
+        ring_revisions_max: 0,
+        ..Options::default()
+    })
+}
+
+fn key(number: usize) -> String {
+    format!("k/{number:06}")
+}
+
+/// Puts the first `count` keys, and returns the last revision.
+fn fill(world: &mut World, count: usize) -> i64 {
+    let puts = Vec::from_iter((0..count).map(|number| Op::Put(key(number), "v".into())));
+    puts.chunks(10).map(|puts| world.write(puts).0).last().unwrap()
+}
+
+fn put(world: &mut World, key: &str) -> i64 {
+    world.write(&[Op::Put(key.into(), "v".into())]).0
+}
+
+fn request(key: String, range_end: &str, start_revision: i64) -> WatchCreateRequest {
+    WatchCreateRequest {
+        key: key.into(),
+        range_end: range_end.to_owned().into(),
+        start_revision,
+        ..Default::default()
+    }
+}
+
+fn open(
+    world: &World,
+    requests: impl IntoIterator<Item = WatchCreateRequest>,
+) -> (WatchSender, WatchReceiver) {
+    let (sender, mut responses) = world.hub.open(StreamOptions::default());
+    for request in requests {
+        sender.create(&request).unwrap();
+        assert!(world::poll(&mut responses).unwrap().created);
+    }
+    (sender, responses)
+}
+
+/// Serves a stream to the end. Returns its responses, the point reads, and the rows and seeks of scans.
+fn serve(world: &mut World, responses: &mut WatchReceiver) -> (Vec<WatchResponse>, usize, usize) {
+    let calls =
+        |world: &World| [Operation::Get, Operation::Scan].map(|kind| world.backend.calls(kind) as usize);
+    let (before, mut received) = (calls(world), Vec::new());
+    while world.hub.stats().slow_watchers > 0 {
+        world.hub.tick(world.now).unwrap();
+        received.extend(world::drain(responses));
+    }
+    let after = calls(world);
+    (received, after[0] - before[0], after[1] - before[1])
+}
+
+fn events(responses: &[WatchResponse]) -> usize {
+    assert!(responses.iter().all(|response| !response.canceled));
+    responses.iter().map(|response| response.events.len()).sum()
+}
+
+/// Fault: each missed change loads its previous version, or each thousand watchers read the history again.
+#[test]
+fn the_history_is_read_once_and_previous_versions_only_on_request() {
+    for (keys, prev_kv) in [(1000, false), (1000, true), (10_000, true)] {
+        let mut world = without_ring();
+        let start = fill(&mut world, keys) + 1;
+        (0..3).for_each(|_| _ = fill(&mut world, keys));
+        let watchers = keys / 2;
+        let (_sender, mut responses) = open(
+            &world,
+            (0..watchers).map(|number| WatchCreateRequest {
+                prev_kv,
+                // Each starts at another revision, just in time for its first event.
+                ..request(key(2 * number), "", start + number as i64 / 5)
+            }),
+        );
+        let (received, gets, rows) = serve(&mut world, &mut responses);
+        assert_eq!(events(&received), 3 * watchers);
+        assert_eq!(gets, if prev_kv { 3 * watchers } else { 0 });
+        assert!((3 * keys..3 * keys + 20).contains(&rows), "{rows}");
+    }
+}
+
+/// Fault: each watcher scans a large revision by itself.
+#[test]
+fn a_large_delete_is_read_once_for_watchers_of_distinct_keys() {
+    const KEYS: usize = 6000;
+    let mut world = World::new(Options::default());
+    fill(&mut world, KEYS);
+    world.store.limit_revision_bytes(200_000);
+    let distinct = (0..KEYS).step_by(3).map(|number| request(key(number), "", 0));
+    let (_sender, mut responses) = open(&world, distinct.chain([request("other".into(), "", 0)]));
+    world.write(&[Op::Delete(KeyRange::prefix("k/".into()))]);
+    assert_eq!(world.hub.stats().slow_watchers as usize, KEYS / 3);
+    let (received, gets, rows) = serve(&mut world, &mut responses);
+    assert_eq!((events(&received), gets), (KEYS / 3, 0));
+    assert!((KEYS..KEYS + 50).contains(&rows), "{rows}");
+}
+
+/// Fault: the events of a large revision are held in memory, are lost to a compaction, or cost a scan for each watcher.
+#[test]
+fn watchers_beyond_the_memory_read_only_their_own_rows() {
+    const KEYS: usize = 3000;
+    let mut world = World::new(Options::default());
+    fill(&mut world, KEYS);
+    world.store.limit_revision_bytes(10_000);
+    let distinct = (0..KEYS).map(|number| request(key(number), "", 0));
+    let requests = distinct.chain([request("k/".into(), "k0", 0)]);
+    let (_sender, mut responses) = open(
+        &world,
+        requests.map(|request| WatchCreateRequest {
+            prev_kv: true,
+            ..request
+        }),
+    );
+    world.write(&[Op::Delete(KeyRange::prefix("k/".into()))]);
+    let later = put(&mut world, "other");
+    world.compact(later).unwrap();
+    let before = world.backend.calls(Operation::Scan) as usize;
+    world.settle();
+    assert!(world.hub.stats().pending_events < 200);
+    let received = world::drain(&mut responses);
+    assert_eq!(events(&received), 2 * KEYS);
+    assert!(
+        received
+            .iter()
+            .flat_map(world::events)
+            .all(|event| event.prev.is_some())
+    );
+    let rows = world.backend.calls(Operation::Scan) as usize - before;
+    assert!(rows < 6 * KEYS, "{rows}");
+}
+
+/// Fault: each range is searched by itself, with the whole record of deletions, and then reads the history again.
+#[test]
+fn resumed_watchers_share_one_search_and_one_read_of_the_history() {
+    for keys in [500, 5000] {
+        let mut world = without_ring();
+        for number in 0..keys {
+            put(&mut world, &format!("{}/old", key(number)));
+        }
+        world.write(&[Op::Delete(KeyRange::prefix("k/".into()))]);
+        let start = fill(&mut world, keys) + 1;
+        put(&mut world, "other");
+        let compacted = put(&mut world, "other");
+        world.compact(compacted).unwrap();
+        while world.store.compaction_pending() {
+            world.store.compaction_step(1000).unwrap();
+        }
+        fill(&mut world, keys);
+        let own = (0..keys).map(|number| request(key(number), &key(number + 1), start));
+        // These overlap, and have no events.
+        let nested = (0..100).map(|number| WatchCreateRequest {
+            filters: vec![0],
+            ..request(key(number), "k0", start)
+        });
+        let (_sender, mut responses) = open(&world, own.chain(nested));
+        let (received, gets, rows) = serve(&mut world, &mut responses);
+        assert_eq!(events(&received), keys);
+        assert!(gets < 2 * keys && rows < 6 * keys, "{gets} and {rows} for {keys}");
+    }
+}
+
+/// Fault: a search begins again after each compaction, so its watchers get neither events nor a cancellation.
+#[test]
+fn a_search_that_is_slower_than_the_compactions_ends() {
+    let mut world = without_ring();
+    let start = fill(&mut world, 10_000) + 1;
+    let noise = Vec::from_iter((0..100).map(|_| put(&mut world, "other")));
+    let missed = put(&mut world, "k/new");
+    world.compact(noise[1]).unwrap();
+    let (_sender, mut responses) = open(&world, (0..64).map(|number| request(key(number), "k0", start)));
+    for compacted in &noise[2..20] {
+        world.hub.tick(world.now).unwrap();
+        world.compact(*compacted).unwrap();
+    }
+    let received = Vec::from_iter(world::drain(&mut responses).iter().flat_map(world::events));
+    assert_eq!(
+        Vec::from_iter(received.iter().map(|event| event.kv.mod_revision)),
+        [missed; 64]
+    );
+}
+
+/// Fault: a long pass holds up live events, or the watchers that come after it.
+#[test]
+fn a_long_pass_holds_up_nobody_else() {
+    let mut world = without_ring();
+    world.store.limit_revision_bytes(10_000);
+    let recent = fill(&mut world, 10_000);
+    let (_slow, mut slow) = open(&world, [request(key(9999), "", 2)]);
+    world.hub.tick(world.now).unwrap();
+    let (_sender, mut responses) = open(
+        &world,
+        [request(key(9999), "", recent), request("live".into(), "", 0)],
+    );
+    put(&mut world, "live");
+    assert_eq!(events(&world::drain(&mut responses)), 1);
+    world.hub.tick(world.now).unwrap();
+    assert_eq!(
+        (
+            events(&world::drain(&mut responses)),
+            events(&world::drain(&mut slow))
+        ),
+        (1, 0)
+    );
+}
+
+/// Fault: with a write between any two steps, many watchers never become synced.
+#[test]
+fn many_watchers_catch_up_with_a_busy_store() {
+    let mut world = World::new(Options::default());
+    fill(&mut world, 1000);
+    let (_sender, _responses) = open(
+        &world,
+        (0..5000).map(|number| request(format!("quiet/{number}"), "", 2)),
+    );
+    for _ in 0..10 {
+        put(&mut world, "other");
+        world.hub.tick(world.now).unwrap();
+    }
+    assert_eq!(world.hub.stats().slow_watchers, 0);
+}
+
+/// Fault: a pass holds canceled watchers whose memory is no longer counted, or is counted for ever.
+#[test]
+fn canceled_watchers_count_until_their_pass_drops_them() {
+    let mut world = without_ring();
+    world.hub.limit_watcher_bytes(1 << 20);
+    (0..3000).for_each(|_| _ = put(&mut world, "other"));
+    let large = request("k".repeat(500_000), "", 2);
+    let (sender, _responses) = open(&world, [large.clone()]);
+    world.hub.tick(world.now).unwrap();
+    sender.cancel(0);
+    assert_eq!(sender.create(&large), None);
+    world.settle();
+    assert!(sender.create(&large).is_some());
+}
+
+/// Fault: a failed read loses events or watchers, or lets a watcher continue without a proof.
+#[test]
+fn a_failed_read_is_repeated_and_a_failed_search_cancels() {
+    for (is_compacted, nth) in [(false, 1), (false, 500), (false, 15_000), (true, 50)] {
+        let mut world = without_ring();
+        let start = fill(&mut world, 100) + 1;
+        if is_compacted {
+            put(&mut world, "other");
+            let compacted = put(&mut world, "other");
+            world.compact(compacted).unwrap();
+        }
+        fill(&mut world, 20_000);
+        let (_sender, mut responses) = open(&world, [request("k/".into(), "k0", start)]);
+        world.backend.fail_nth(Operation::Scan, nth);
+        assert!((0..100).any(|_| world.hub.tick(world.now).is_err()));
+        world.settle();
+        let received = world::drain(&mut responses);
+        if is_compacted {
+            assert_eq!(
+                Vec::from_iter(received.iter().map(|response| response.compact_revision)),
+                [start + 1]
+            );
+        } else {
+            assert_eq!(events(&received), 20_000);
+        }
+    }
+}
