@@ -1,6 +1,6 @@
 //! Translation of TLS errors into the messages of Go's `crypto/tls`, which operators know and search for.
 
-use crate::verify::VerificationFailure;
+use crate::verify::{VerificationFailure, rejected};
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 use std::io;
 
@@ -10,6 +10,15 @@ pub fn to_go_error(error: io::Error) -> io::Error {
         return error;
     };
     io::Error::new(error.kind(), Translated(cause.clone()))
+}
+
+/// Runs the handshake of a server. Its error has Go's message, followed by the client's certificate if that was rejected.
+pub async fn explain_handshake<T>(handshake: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let (result, certificate) = rejected::collect(handshake).await;
+    result.map_err(to_go_error).map_err(|error| match certificate {
+        Some(certificate) => io::Error::new(error.kind(), format!("{error} ({certificate})")),
+        None => error,
+    })
 }
 
 /// An error of rustls with Go's message.

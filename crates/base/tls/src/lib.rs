@@ -26,7 +26,7 @@ pub use certificate::{Certificate, Resolver};
 pub use client::Client;
 pub use error::Error;
 pub use expiry::{CertificateInUse, certificates_in_use};
-pub use go_errors::{explain_rejection, is_certificate_error, to_go_error};
+pub use go_errors::{explain_handshake, explain_rejection, is_certificate_error, to_go_error};
 pub use options::{AllowedNames, KeyPairPaths, Options};
 pub use protocol::Protocol;
 pub use provider::library;
@@ -35,5 +35,3 @@ pub use revocation::{RevocableStream, Revocations};
 pub use self_signed::self_signed;
 pub use server::Server;
 pub use verify::crl::check_crl;
-#[doc(hidden)]
-pub use verify::rejected::explain_handshake;

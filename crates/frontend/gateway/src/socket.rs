@@ -1,7 +1,9 @@
 //! Listeners and the connections they accept.
 
-use crate::transport::handshake_memory::{HandshakeMemory, MeteredSocket};
+pub(crate) mod handshake_memory;
+
 use admission::client_identity::CertificateName;
+use handshake_memory::{HandshakeMemory, MeteredSocket};
 use rustix::net::{RecvFlags, sockopt};
 use std::future::Future;
 use std::io;

@@ -195,7 +195,7 @@ impl ClientCertVerifier for ClientVerifier {
         presented
             .verify(&self.roots, Purpose::Client, now)
             .and_then(|()| self.policy.check(&presented))
-            .inspect_err(|_| rejected::note(&presented.leaf))?;
+            .inspect_err(|_| rejected::note(&presented.leaf, &crl::serial(&presented.leaf)))?;
         Ok(ClientCertVerified::assertion())
     }
 

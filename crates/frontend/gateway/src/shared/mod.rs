@@ -31,8 +31,10 @@ use admission::memory::MemoryAccount;
 use metrics::Metrics;
 use model::pb::etcdserverpb as pb;
 use monitor::Monitor;
+use parking_lot::Mutex;
 use quorum_loss::QuorumLoss;
 use slow_requests::SlowRequests;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{Semaphore, watch};
@@ -66,7 +68,8 @@ pub(crate) struct Shared {
     pub previews: preview_queue::PreviewQueue,
     pub(crate) monitor: Arc<Monitor>,
     pub(crate) load: attribution::LoadMeter,
-    pub(crate) password_changes: password_changes::PasswordChanges,
+    /// Wakes the open streams and waiting calls of each user.
+    pub(crate) password_changes: Mutex<HashMap<String, watch::Sender<()>>>,
     pub slow_requests: SlowRequests,
     /// `None` unless clients have limits, or requests are recorded.
     pub accounting: Option<Accounting>,

@@ -9,18 +9,11 @@ use crate::status::rejected;
 use auth::{AuthSnapshot, Principal};
 use model::Rejection;
 use node::Caller;
-use parking_lot::Mutex;
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 use tonic::Status;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-
-/// The users with open streams or waiting calls.
-#[derive(Default)]
-pub(crate) struct PasswordChanges(Mutex<HashMap<String, watch::Sender<()>>>);
 
 /// Wakes the calls of the users whose passwords change. Never returns.
 pub(crate) async fn announce(shared: Arc<Shared>) {
@@ -33,7 +26,7 @@ pub(crate) async fn announce(shared: Arc<Shared>) {
         if !auth.is_enabled() || auth.revision() == revision {
             continue;
         }
-        shared.password_changes.0.lock().retain(|user, calls| {
+        shared.password_changes.lock().retain(|user, calls| {
             if !auth.has_same_credentials(Principal { user, revision }) {
                 calls.send_replace(());
             }
@@ -72,13 +65,7 @@ impl Shared {
             return std::future::pending().await;
         }
         let user = caller.username.clone();
-        let mut changes = self
-            .password_changes
-            .0
-            .lock()
-            .entry(user)
-            .or_default()
-            .subscribe();
+        let mut changes = self.password_changes.lock().entry(user).or_default().subscribe();
         loop {
             if let Err(status) = self.check_password(&self.node.auth(), credentials, caller) {
                 return status;

@@ -3,11 +3,11 @@
 use super::application::{Application, Handler};
 use super::charged_socket::ChargedSocket;
 use super::client::{Client, ConnectionGuard, Phase, Transport};
-use super::handshake_memory::HandshakeMemory;
 use super::protocol::{self, Protocol};
 use super::slots::Slot;
 use super::{http1, http2, refusal};
 use crate::backpressure::Backpressure;
+use crate::socket::handshake_memory::HandshakeMemory;
 use crate::socket::{Accepted, AllowedProtocols, ClientCertificate, Handshake, Socket};
 use admission::client_identity::ClientIdentity;
 use admission::memory::{Charge, ConnectionMemory};

@@ -10,7 +10,6 @@ mod connection;
 pub(crate) mod content_type;
 mod departures;
 pub(crate) mod error_text;
-pub(crate) mod handshake_memory;
 pub(crate) mod http1;
 pub(crate) mod http2;
 pub(crate) mod preface_timeout;

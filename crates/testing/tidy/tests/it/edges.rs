@@ -531,8 +531,10 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     (
         "tokio",
         &[
-            // Only the traits of streams, to end those whose certificate is revoked.
+            // The traits of streams, to end those whose certificate is revoked, and a variable of the handshake's task.
             "tls",
+            // Only the clock, which tests can pause.
+            "rejections",
             "quorate-client",
             "tutorials",
             "startup",

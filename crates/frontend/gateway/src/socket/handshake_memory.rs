@@ -27,7 +27,7 @@ pub struct MeteredSocket {
 }
 
 impl HandshakeMemory {
-    pub(super) fn new(connection: &Arc<ConnectionMemory>) -> Arc<HandshakeMemory> {
+    pub(crate) fn new(connection: &Arc<ConnectionMemory>) -> Arc<HandshakeMemory> {
         Arc::new(HandshakeMemory {
             connection: Arc::clone(connection),
             received: Mutex::default(),
@@ -40,7 +40,7 @@ impl HandshakeMemory {
     }
 
     /// Ends the handshake, and returns the charge for what the connection keeps of it.
-    pub(super) fn finish(self: Arc<Self>) -> Option<Charge> {
+    pub(crate) fn finish(self: Arc<Self>) -> Option<Charge> {
         let (bytes, charge) = std::mem::take(&mut *self.received.lock());
         charge.filter(|_| bytes > KEPT_BYTES_FREE)
     }
