@@ -7,7 +7,7 @@ use crate::sections::discover::DEFAULT_INITIAL_CLUSTER;
 use crate::settings::{Settings, SettingsError, flag_name};
 use crate::{default_host, flag, protection, readings, value, volumes};
 use std::net::{IpAddr, SocketAddr};
-use support::UnsafeAllow;
+use support::{Unsafe, UnsafeAllow};
 
 /// A default that an image sets. A variable with the prefix `ETCD_` would collide with its flag, and a file would override it.
 const KEEP_ETCD_VERSION: &str = "QUORATE_KEEP_ETCD_VERSION";
@@ -87,6 +87,16 @@ pub fn load(
     })?;
     config.keep_etcd_version =
         variable(KEEP_ETCD_VERSION) == Some("true") && !settings.is_set("keep-cluster-version");
+    let open_doors = [
+        Unsafe::PlainListener,
+        Unsafe::OpenPeers,
+        Unsafe::SnapshotWithoutQuorum,
+    ];
+    for door in open_doors.into_iter().filter(|door| unsafe_allow.allows(*door)) {
+        config.warnings.push(format!(
+            "{door} switches a protection off; remove it when you no longer need it"
+        ));
+    }
     config.unsafe_allow = unsafe_allow;
     config.finds_data = variable(FIND_DATA).and_then(value::boolean) == Some(true);
     if config.finds_data {

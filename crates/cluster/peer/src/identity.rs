@@ -8,7 +8,7 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 
 pub(crate) const CLUSTER: &str = "quorate-cluster-id";
 pub(crate) const MEMBER: &str = "quorate-member-id";
-const TO: &str = "quorate-to";
+pub(crate) const TO: &str = "quorate-to";
 const VERSION: &str = "quorate-version";
 pub(crate) const URLS: &str = "quorate-peer-urls";
 

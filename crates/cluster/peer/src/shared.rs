@@ -5,7 +5,7 @@ use crate::connection::outbox::sender_of;
 use crate::connection::peer::PeerConnection;
 use crate::metrics::Metrics;
 use crate::snapshot::receive::Receiver;
-use crate::{Authenticator, Connector, EtcdProtocol, Identity, Inbox, checksum};
+use crate::{Authenticator, Connector, Demand, EtcdProtocol, Identity, Inbox, checksum};
 use api::quorate::peer::RaftBatch;
 use model::MemberId;
 use parking_lot::RwLock;
@@ -55,9 +55,10 @@ impl Shared {
         self.peers.read().get(&id.0).cloned()
     }
 
-    /// Returns whether strangers must be kept from changing anything.
-    pub(crate) fn is_strict(&self) -> bool {
-        self.authenticator.as_ref().is_some_and(|it| it.is_strict())
+    pub(crate) fn demand(&self) -> Demand {
+        self.authenticator
+            .as_ref()
+            .map_or(Demand::Nobody, |it| it.demand())
     }
 
     /// Logs the first request of a member that runs etcd. It will repeat them ten times a second.

@@ -2,7 +2,7 @@
 
 use super::asked::{Port, Protection};
 use crate::address::Address;
-use crate::flag::{self, Values};
+use crate::flag::Values;
 use crate::sections::tls_config::EndpointFlags;
 use crate::settings::SettingsError;
 use crate::value;
@@ -114,13 +114,10 @@ impl<'a> Effect<'a> {
     }
 
     fn tls_gap(&self, port: Port) -> Option<Gap> {
-        // kubeadm 1.10 gives a single member peer certificates and no peer URL. The default is a plain loopback URL like
-        // any other beside HTTPS.
-        let has_default_url =
-            flag::find("listen-peer-urls").is_some_and(|flag| self.values.listen_peer_urls == [flag.default]);
+        // kubeadm 1.10 gives a single member peer certificates and a plain loopback URL, at which it has no peer to call.
         let is_alone = port == Port::Peer
-            && has_default_url
-            && !self.values.peer_cert_file.is_empty()
+            && self.peer_urls.iter().all(Address::is_local)
+            && !self.values.initial_cluster.contains(',')
             && self.has_tls(Port::Client);
         (!self.has_tls(port) && !self.allows_plain && !is_alone).then_some(Gap::NoTls(port))
     }

@@ -109,6 +109,10 @@ fn each_refusal_names_the_settings_and_the_fix() {
         "",
         &format!("{HTTPS} --peer-cert-file=c --peer-key-file=k --peer-trusted-ca-file=a"),
     );
+    let alone = format!("{HTTPS} --peer-auto-tls --listen-peer-urls=http://127.0.0.1:7");
+    starts("", &alone);
+    let listed = "--initial-cluster=default=http://localhost:2380,b=http://localhost:8";
+    refuses("", &format!("{alone} {listed}"), "no peer URL uses TLS");
     let open = format!("{HTTPS} --trusted-ca-file=a --listen-client-http-urls=http://0.0.0.0:3");
     refuses("", &open, "no effect at http://0.0.0.0:3");
     starts(

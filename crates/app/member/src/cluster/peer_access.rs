@@ -13,17 +13,19 @@ pub(crate) fn attach(authenticator: &Authenticator, config: &Config, node: &Hand
     let is_exempt = peers_need_certificates(config) || config.unsafe_allow.allows(Unsafe::OpenPeers);
     let has_tls = client_urls(config).any(|url| url.scheme.is_tls());
     let clients_need_certificates = has_tls && config.security.client.tls.requests_certificate();
+    // Peers that were asked for certificates need a key instead at a plain URL.
+    let is_closed = clients_need_certificates || config.security.peer.tls.requests_certificate();
     let (node, at_start) = (node.weak(), supervisor.members_at_start().to_vec());
     authenticator.attach(move || {
         let node = node.upgrade()?;
         let demand = if is_exempt {
             Demand::Nobody
-        } else if clients_need_certificates || node.auth().is_enabled() {
+        } else if is_closed || node.auth().is_enabled() {
             Demand::Everyone
         } else if node.leader().is_some() && node.ready().now_or_never().is_some() {
             Demand::Nobody
         } else {
-            Demand::IfKeysAreKnown
+            Demand::UntilCaughtUp
         };
         Some(Roster::new(node.member_id(), node.cluster(), &at_start, demand))
     });

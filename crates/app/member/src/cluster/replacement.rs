@@ -100,7 +100,8 @@ impl JoinHandler {
                 .may_join(&node.cluster(), process, now)
         {
             return Err(format!(
-                "the cluster asks for credentials, so a new address needs a peer certificate or an administrator; run \
+                "the cluster asks for credentials, so a new address needs a peer certificate or an administrator; remove \
+                 any failed member with `quoratectl member remove`, and run \
                  `quoratectl member add NAME --learner --peer-urls {}`",
                 urls.join(",")
             ));

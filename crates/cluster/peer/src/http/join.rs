@@ -11,7 +11,7 @@ use super::{TIMEOUT, call, call_with, json, read_body, text};
 use crate::identity::{URLS, URLS_MAX};
 use crate::server::access::{Standing, UNPROVEN};
 use crate::server::service::Service;
-use crate::{Authenticator, Connector, Error, IncomingConnection, JoinRequest, JoinResponse};
+use crate::{Authenticator, Connector, Demand, Error, IncomingConnection, JoinRequest, JoinResponse};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -189,9 +189,12 @@ pub(crate) async fn respond(
 ) -> Response<Full<Bytes>> {
     let body = read_body(request, REQUEST_BYTES_MAX).await;
     match body.and_then(|body| serde_json::from_slice(&body).ok()) {
-        Some(request @ JoinRequest::Admit { .. }) => {
-            json(&service.requests.join(request, service.shared.is_strict()).await)
-        }
+        Some(request @ JoinRequest::Admit { .. }) => json(
+            &service
+                .requests
+                .join(request, service.shared.demand() != Demand::Nobody)
+                .await,
+        ),
         Some(request) if standing == Standing::Member => json(&service.requests.join(request, false).await),
         Some(_) => json(&JoinResponse::Wait(UNPROVEN.to_owned())),
         None => text(StatusCode::BAD_REQUEST, "invalid join request\n"),

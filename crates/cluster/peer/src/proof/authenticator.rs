@@ -25,6 +25,9 @@ const FETCH_PAUSE: Duration = Duration::from_millis(100);
 /// Returns the present state of the member, unless it has stopped.
 type RosterSource = Box<dyn Fn() -> Option<Roster> + Send + Sync>;
 
+/// Completes with a request for a key.
+type Fetch = Shared<BoxFuture<'static, ()>>;
+
 /// Whom a member expects at a URL.
 #[derive(Clone, Copy)]
 pub(crate) enum Callee {
@@ -46,7 +49,7 @@ pub struct Authenticator {
     /// For the processes that have last greeted this member.
     proofs: Mutex<BTreeMap<MemberId, Signature>>,
     /// The fetches that are running or pausing.
-    fetches: Mutex<BTreeMap<MemberId, Shared<BoxFuture<'static, ()>>>>,
+    fetches: Mutex<BTreeMap<MemberId, Fetch>>,
     unsaved: watch::Sender<Option<Stored>>,
 }
 
@@ -117,10 +120,8 @@ impl Authenticator {
             .is_none_or(|roster| self.trust.lock().knows(member, &roster))
     }
 
-    /// Returns whether clients need credentials, and peers have no certificates.
-    pub(crate) fn is_strict(&self) -> bool {
-        self.roster()
-            .is_none_or(|roster| roster.demand == Demand::Everyone)
+    pub(crate) fn demand(&self) -> Demand {
+        self.roster().map_or(Demand::Everyone, |roster| roster.demand)
     }
 
     /// Introduces this member at a URL, and returns its proof if the expected member responds with a key.
@@ -229,11 +230,24 @@ impl Authenticator {
         self.accepts(claim)
     }
 
-    /// Asks the listed URLs of a member for its key, unless that has just happened.
+    /// Like [`Authenticator::admits`], but only a repeated request gains from what it finds out.
+    pub(crate) fn admits_now(self: &Arc<Self>, claim: &mut Claim) -> bool {
+        let is_accepted = self.accepts(claim);
+        if !is_accepted && let Some((member, roster)) = claim.member.zip(self.roster()) {
+            self.begin_fetch(member, &roster);
+        }
+        is_accepted
+    }
+
     async fn fetch(self: &Arc<Self>, member: MemberId, roster: &Roster) {
-        let Some(listed) = roster.listed(member).filter(|_| member != self.member) else {
-            return;
-        };
+        if let Some(fetch) = self.begin_fetch(member, roster) {
+            let _ = tokio::time::timeout(FETCH_PATIENCE, fetch).await;
+        }
+    }
+
+    /// Asks the listed URLs of a member for its key, unless that has just happened.
+    fn begin_fetch(self: &Arc<Self>, member: MemberId, roster: &Roster) -> Option<Fetch> {
+        let listed = roster.listed(member).filter(|_| member != self.member)?;
         let start = || {
             let (this, urls) = (self.clone(), listed.peer_urls.clone());
             let (finish, finished) = tokio::sync::oneshot::channel::<()>();
@@ -246,8 +260,7 @@ impl Authenticator {
             });
             finished.map(drop).boxed().shared()
         };
-        let fetch = self.fetches.lock().entry(member).or_insert_with(start).clone();
-        let _ = tokio::time::timeout(FETCH_PATIENCE, fetch).await;
+        Some(self.fetches.lock().entry(member).or_insert_with(start).clone())
     }
 
     async fn ask_all(&self, member: MemberId, urls: &[String]) -> Option<Fetched> {

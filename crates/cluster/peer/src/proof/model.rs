@@ -95,8 +95,8 @@ struct Machine {
     applied: Arc<Mutex<State>>,
     process: Option<(Arc<Authenticator>, watch::Receiver<Option<Stored>>)>,
     disk: Option<Stored>,
-    /// Whether each member was old when this one last reached it.
-    has_seen: BTreeMap<u64, bool>,
+    /// The members that were old when this one last reached them.
+    has_seen_old: BTreeSet<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -198,7 +198,7 @@ impl World {
             let demand = match (applied.has_auth, applied.has_quorum) {
                 (true, _) => Demand::Everyone,
                 (false, true) => Demand::Nobody,
-                (false, false) => Demand::IfKeysAreKnown,
+                (false, false) => Demand::UntilCaughtUp,
             };
             let cluster = Arc::new(cluster(&applied.members, &applied.removed));
             Some(Roster::new(MemberId(id), cluster, &at_start, demand))
@@ -212,7 +212,7 @@ impl World {
     fn lose_keys(&mut self, id: u64) {
         self.stop(id);
         let machine = self.machine(id);
-        (machine.disk, machine.has_seen) = (None, BTreeMap::new());
+        (machine.disk, machine.has_seen_old) = (None, BTreeSet::new());
     }
 
     fn remove(&mut self, id: u64) {
@@ -242,7 +242,9 @@ impl World {
                 .await
                 .unwrap();
             let is_old = self.machines[&to].is_old;
-            self.machine(from).has_seen.insert(to, is_old);
+            let seen = &mut self.machine(from).has_seen_old;
+            seen.retain(|id| *id != to);
+            seen.extend(is_old.then_some(to));
         }
         self.is_accepted(from, proof, to).await
     }
@@ -400,11 +402,11 @@ impl World {
         for target in self.running() {
             let machine = &self.machines[&target];
             let applied = machine.applied.lock().clone();
-            let is_new = |id: &u64| {
-                *id == target || (machine.has_seen.get(id) == Some(&false) && !self.machines[id].is_old)
-            };
-            let is_joining = applied.members.is_empty();
-            if machine.is_old || is_joining || !self.state.has_auth || !applied.members.iter().all(is_new) {
+            let is_new = |id: &u64| !self.machines[id].is_old && !machine.has_seen_old.contains(id);
+            if machine.is_old
+                || !self.state.has_auth
+                || !applied.members.union(&self.state.members).all(is_new)
+            {
                 continue;
             }
             let mut attackers = vec![(STRANGER, self.impostor(STRANGER, (target, None)))];
@@ -464,6 +466,8 @@ const PROCEDURES: &[(bool, &[Step])] = {
         (true, &[EnableAuth, Upgrade(1), Upgrade(2), Remove(3), Add(4)]),
         // A member misses `auth enable`, and starts alone.
         (false, &[Stop(3), EnableAuth, Stop(1), Stop(2), Start(3), Start(1), Start(2)]),
+        // It also lists a member that it has never reached.
+        (false, &[Add(4), Stop(4), LoseKeys(3), Stop(3), EnableAuth, Stop(1), Stop(2), Start(3)]),
         // All others are replaced while a member is down, as in a switch of sites.
         (false, &[EnableAuth, Stop(3), Add(4), Remove(1), Add(5), Remove(2), Start(3)]),
         (false, &[EnableAuth, RestoreAll, LoseKeys(2), Repair(1), Force(3), Add(4), Add(5)]),

@@ -17,8 +17,8 @@ const ENDORSEMENTS_MAX: usize = 32;
 pub enum Demand {
     /// Nobody: peers have certificates, or clients need no credentials either.
     Nobody,
-    /// Everyone, if the keys of all members are known. This member has no quorum, so it may have missed `auth enable`.
-    IfKeysAreKnown,
+    /// Everyone, until this member has caught up with a quorum. It may have missed `auth enable`.
+    UntilCaughtUp,
     /// Everyone, because clients need credentials.
     Everyone,
 }
@@ -317,15 +317,9 @@ impl Trust {
     }
 
     /// Returns whether requests need no proof.
-    #[seeded_bug(ProofBug::OpenWithoutQuorum, others.any(..) => true)]
+    #[seeded_bug(ProofBug::OpenWithoutQuorum, roster.demand == Demand::Nobody => roster.demand != Demand::Everyone)]
     pub(super) fn is_open(&self, roster: &Roster) -> bool {
-        let listed = roster.cluster.listed();
-        let mut others = listed.filter(|member| member.id.0 != self.stored.member);
-        match roster.demand {
-            Demand::Nobody => true,
-            Demand::IfKeysAreKnown if others.any(|it| self.keys_of(it.id, roster).next().is_none()) => true,
-            Demand::IfKeysAreKnown | Demand::Everyone => !self.members_without_key(roster).is_empty(),
-        }
+        roster.demand == Demand::Nobody || !self.members_without_key(roster).is_empty()
     }
 
     /// Returns whether this member may stay connected to one that has named its own URLs.

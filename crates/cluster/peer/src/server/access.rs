@@ -4,7 +4,7 @@ use super::service::Service;
 use crate::ConnectionHandle;
 use crate::http::foundings::{self, caller_of};
 use crate::http::{CAPABILITIES_PATH, STORE_ENGINE_PATH, STORE_FORMAT_PATH, join, text};
-use crate::identity::{CLUSTER_MISMATCH, REMOVED};
+use crate::identity::{CLUSTER_MISMATCH, REMOVED, TO};
 use crate::proof::wire;
 use crate::snapshot::fetch;
 use http::{Extensions, HeaderMap, Request, Response, StatusCode};
@@ -60,7 +60,12 @@ pub(crate) enum Standing {
 
 impl Service {
     /// Checks the proof of a request. Its connection then lasts only as long as the proof is accepted.
-    pub(super) async fn standing(&self, headers: &HeaderMap, extensions: &Extensions) -> Standing {
+    pub(super) async fn standing(
+        &self,
+        headers: &HeaderMap,
+        extensions: &Extensions,
+        is_http2: bool,
+    ) -> Standing {
         let Some(authenticator) = &self.shared.authenticator else {
             return Standing::Member;
         };
@@ -68,7 +73,12 @@ impl Service {
             return Standing::Stranger;
         };
         let mut claim = connection.recall(wire::claim_of(headers));
-        match authenticator.admits(&mut claim).await && connection.remember(claim) {
+        // A connection of HTTP/2 buffers megabytes for the requests that wait.
+        let is_admitted = match is_http2 {
+            true => authenticator.admits_now(&mut claim),
+            false => authenticator.admits(&mut claim).await,
+        };
+        match is_admitted && connection.remember(claim) {
             true => Standing::Member,
             false => Standing::Stranger,
         }
@@ -91,13 +101,17 @@ impl Service {
         };
         let connection = request.extensions().get::<ConnectionHandle>();
         let address = connection.map_or("", ConnectionHandle::remote_addr);
-        shared.rejections.record_connection(Port::Peer, address, reason);
+        let metadata = MetadataMap::from_headers(headers.clone());
+        let mismatch = headers
+            .contains_key(TO)
+            .then(|| shared.identity.check(&metadata).err());
+        let logged = mismatch.iter().flatten().next().map_or(reason, Status::message);
+        shared.rejections.record_connection(Port::Peer, address, logged);
         if !is_grpc {
             return text(status, format!("{reason}\n")).map(Body::new);
         }
-        let metadata = MetadataMap::from_headers(headers.clone());
-        match caller.map(|_| shared.identity.check(&metadata)) {
-            Some(Err(mismatch)) => mismatch,
+        match mismatch {
+            Some(Some(mismatch)) => mismatch,
             _ if is_removed => Status::failed_precondition(REMOVED),
             _ => Status::unauthenticated(UNPROVEN),
         }

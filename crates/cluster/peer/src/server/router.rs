@@ -66,12 +66,18 @@ impl Router {
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
         let access = Access::of(path, is_grpc);
+        let is_http2 = request.version() == Version::HTTP_2;
+        // Otherwise a stranger could leave hundreds of bodies unfinished on each connection.
+        if is_http2 && access != Access::Members && request.method() != Method::GET {
+            let response = http::text(StatusCode::HTTP_VERSION_NOT_SUPPORTED, "this path needs HTTP/1\n");
+            return http::with_cluster_id(response, cluster).map(Body::new);
+        }
         let standing = match access {
             Access::ByHandler if request.method() != Method::POST => Standing::Stranger,
             Access::Anyone => Standing::Stranger,
             Access::Members | Access::ByHandler => {
                 self.service
-                    .standing(request.headers(), request.extensions())
+                    .standing(request.headers(), request.extensions(), is_http2)
                     .await
             }
         };

@@ -8,7 +8,12 @@ use http::{HeaderMap, Response, StatusCode};
 use prometheus::TextEncoder;
 
 /// Flags whose values contain a password.
-const SECRET_FLAGS: [&str; 2] = ["discovery-user", "discovery-password"];
+const SECRET_FLAGS: [&str; 4] = [
+    "discovery-user",
+    "discovery-password",
+    "discovery-token",
+    "initial-cluster-token",
+];
 
 /// Returns all metrics of the registry.
 pub(super) fn scrape(shared: &Shared, request: &HeaderMap) -> Response<ResponseBody> {

@@ -40,7 +40,7 @@ const SYNONYMS: &[(&str, &[&str])] = &[
     ("target", &["type", "field"]),
     ("value", &["data"]),
     ("range_end", &["prefix", "recursive", "fromkey"]),
-    ("lease", &["ttl", "expire", "expires", "expiry", "session"]),
+    ("lease", &["ttl", "expire", "expires", "expiry", "session", "id"]),
     (
         "TTL",
         &[
@@ -138,6 +138,7 @@ impl Walk {
         let given =
             |field: &FieldDescriptor| object.get(field.name()).or_else(|| object.get(field.json_name()));
         let advice = intents.iter().find_map(|intent| match intent {
+            Intent::Spelling(field) if is_default(value) && given(field).is_some() => None,
             // Some clients send two spellings, for different versions of etcd.
             Intent::Spelling(field) if given(field) != Some(value) => {
                 Some(format!("did you mean {:?}?", field.name()))
@@ -150,6 +151,11 @@ impl Walk {
             Intent::Condition => Some("a condition belongs in \"compare\" of a transaction".into()),
             Intent::Spelling(_) | Intent::Synonym(_) => None,
         });
+        let lacks = |field: &FieldDescriptor| given(field).is_none_or(is_default);
+        let advice = advice.or_else(|| {
+            let field = guarding_field(descriptor, value).filter(lacks)?;
+            Some(format!("did you mean {:?}?", field.name()))
+        });
         advice.map_or(Ok(()), |advice| {
             Err(format!(
                 "unknown field {name:?} in {}: {advice}",
@@ -157,6 +163,17 @@ impl Walk {
             ))
         })
     }
+}
+
+/// Returns the field that could hold this value, and without which a write has no condition or no password.
+fn guarding_field(descriptor: &MessageDescriptor, value: &Value) -> Option<FieldDescriptor> {
+    let is_comparison = |value: &Value| value.get("key").is_some();
+    descriptor.get_field_by_name(match value {
+        Value::Array(items) if items.iter().any(is_comparison) => "compare",
+        value if is_comparison(value) => "compare",
+        Value::String(text) if !text.is_empty() => "password",
+        _ => return None,
+    })
 }
 
 fn find(descriptor: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {
@@ -372,6 +389,14 @@ mod tests {
                 json!({"success": [{"request_put": {}, "lease": 7}]}),
                 r#"inside "request_put""#,
             ),
+            (Rpc::Txn, json!({"guards": [{"key": "YQ=="}]}), r#""compare"?"#),
+            (Rpc::UserAdd, json!({"passphrase": "secret"}), r#""password"?"#),
+            (
+                Rpc::UserChangePassword,
+                json!({"newpass": "secret"}),
+                r#""password"?"#,
+            ),
+            (Rpc::Put, json!({"ID": 7}), r#""lease"?"#),
             (Rpc::Put, json!({"lease_id": 7}), r#""lease"?"#),
             (Rpc::Put, json!({"ttl": 60}), r#""lease"?"#),
             (Rpc::DeleteRange, json!({"compare": [{}]}), "transaction"),
@@ -435,6 +460,7 @@ mod tests {
                 &json!({"ID": 7}),
                 json!({"TTL": 60, "keys": true}),
             ),
+            (Rpc::Put, &put, json!({"keys_only": false})),
             (Rpc::RoleAdd, &json!({"name": "a"}), json!({"role": "a"})),
             (Rpc::Range, &json!({"key": "YQ=="}), json!({"limits": 1})),
         ] {

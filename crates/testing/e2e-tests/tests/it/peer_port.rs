@@ -141,6 +141,18 @@ async fn every_route_needs_a_proof() {
     }
 
     // It has missed nothing, but cannot know that.
+    root(
+        &cluster,
+        0,
+        &[
+            "member",
+            "add",
+            "absent",
+            "--learner",
+            "--peer-urls=http://127.0.0.1:1",
+        ],
+    )
+    .await;
     root(&cluster, 0, &["auth", "disable"]).await;
     for member in &mut cluster.members {
         member.stop().await;
