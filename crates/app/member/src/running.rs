@@ -168,17 +168,7 @@ impl Running {
         let node = inherited_quota::start_node(config, options)?;
         node.set_open_to_clients(false);
         peer_access::attach(&authenticator, config, &node, &started.supervisor);
-        node.watch_hub()
-            .limit_watcher_bytes(crate::options::watcher_bytes_max(config));
-        node.raft().set_leader_priority(config.leader_priority);
-        node.raft().set_one_round_trip(config.one_round_trip);
-        node.raft().set_auto_handover(config.auto_handover);
-        if config.compact_when_full {
-            node.compact_when_full();
-        }
-        crate::data::log_disk::keep_extra_segments(config, &node);
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        node.limit_password_checks(config.password_checks_max.unwrap_or((cores / 2).clamp(2, 16)));
+        configure(&node, config);
         prepared
             .tokens
             .passwords()
@@ -470,6 +460,21 @@ impl Running {
             signal::exit(signal);
         }
     }
+}
+
+/// Applies the settings that a node takes after its start.
+fn configure(node: &Handle, config: &Config) {
+    node.watch_hub()
+        .limit_watcher_bytes(crate::options::watcher_bytes_max(config));
+    node.raft().set_leader_priority(config.leader_priority);
+    node.raft().set_one_round_trip(config.one_round_trip);
+    node.raft().set_auto_handover(config.auto_handover);
+    if config.compact_when_full {
+        node.compact_when_full();
+    }
+    crate::data::log_disk::keep_extra_segments(config, node);
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    node.limit_password_checks(config.password_checks_max.unwrap_or((cores / 2).clamp(2, 16)));
 }
 
 /// Completes when the node has stopped, or must stop.

@@ -84,12 +84,12 @@ pub use http::foundings::{Founding, founding_of};
 pub use http::join::{
     HeardClusters, clusters_heard_by, nonce_of, request_join, serve_during_startup, serve_nonce,
 };
+pub use http::keys::serve_key;
 pub use http::probe::Prober;
 pub use http::{ClusterMembers, members_from_json, members_of, members_to_json, version_of};
 pub use identity::Identity;
 pub use net::{BoxIo, Connector, IncomingConnection, Io, Plain, accept_tcp, connect_tcp, unix_path};
 pub use peers::{Options, Peers};
-pub use proof::wire::serve_key;
 pub use proof::{Authenticator, Demand, ProofBug, Roster, Successors};
 pub use release::Outdated;
 pub use server::connection_handle::ConnectionHandle;

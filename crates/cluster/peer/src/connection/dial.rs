@@ -152,9 +152,11 @@ async fn run_stream(
     started_by: Instant,
 ) -> StreamEnd {
     let introduce = || tokio::time::timeout(shared.connect_timeout, introduce(peer, shared, url));
-    let introduced = introduce().await;
+    // Also without a connection: the stream that the peer has opened waits for the result.
+    let (introduced, ()) = tokio::join!(introduce(), check_release(peer, shared, url));
     let was_refused = matches!(introduced, Ok(Err(crate::Error::Unexpected { .. })));
     let opened = match introduced {
+        _ if peer.outdated().is_some() => return StreamEnd::Rejected,
         // A process without data refuses the introduction, but must hear from this member.
         Ok(Ok(()) | Err(crate::Error::Unexpected { .. })) => {
             tokio::time::timeout(shared.connect_timeout, open(peer, shared, url)).await
@@ -169,7 +171,6 @@ async fn run_stream(
     let (channel, mut response, direct) = match opened {
         Ok(Ok(opened)) => opened,
         Ok(Err(OpenError::Rejected(status))) => return on_rejection(peer, shared, url, &status),
-        Ok(Err(OpenError::Outdated)) => return StreamEnd::Rejected,
         Ok(Err(OpenError::Unreachable(reason))) => {
             peer.log_unreachable(url, &reason, Instant::now() < started_by);
             return StreamEnd::Unreachable;
@@ -305,7 +306,6 @@ struct DirectSockets {
 enum OpenError {
     Unreachable(String),
     Rejected(Status),
-    Outdated,
 }
 
 /// Connects and opens the stream of raft messages. Returns once the peer has accepted this member.
@@ -316,11 +316,7 @@ async fn open(
 ) -> Result<(Channel, Streaming<RaftBatch>, DirectSockets), OpenError> {
     let direct = || upgrade::attempt(shared, peer.id, url);
     let channel = connect(&shared.connector, url, shared.connect_timeout);
-    let release = check_release(peer, shared, url);
-    let (channel, first, second, ()) = tokio::join!(channel, direct(), direct(), release);
-    if peer.outdated().is_some() {
-        return Err(OpenError::Outdated);
-    }
+    let (channel, first, second) = tokio::join!(channel, direct(), direct());
     let (fallback, fallback_end) = oneshot::channel();
     let mut sockets = [first, second].into_iter().flatten();
     let direct = DirectSockets {

@@ -10,10 +10,9 @@
 
 use super::{call, raw_json, read_body, text};
 use crate::identity::{CLUSTER, MEMBER};
-use crate::proof::wire::PROOF;
-use crate::server::access::Standing;
+use crate::proof::wire::{PROOF, Standing};
 use crate::shared::Shared;
-use crate::{Connector, Demand, Error};
+use crate::{Connector, Error};
 use bytes::Bytes;
 use futures::FutureExt;
 use http::{HeaderMap, Method, Request, Response, StatusCode};
@@ -190,7 +189,7 @@ pub(crate) async fn respond(
             .supervisor()
             .is_none_or(|it| it.cleared().now_or_never().is_some())
     };
-    let is_heard = standing == Standing::Member || shared.demand() != Demand::Everyone || !has_served();
+    let is_heard = standing == Standing::Member || !has_served();
     let mut theirs = None;
     if request.method() == Method::POST && is_heard {
         let body = read_body(request, STATUS_BYTES_MAX).await;

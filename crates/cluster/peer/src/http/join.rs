@@ -9,9 +9,10 @@
 use super::foundings::caller_of;
 use super::{TIMEOUT, call, call_with, json, read_body, text};
 use crate::identity::{URLS, URLS_MAX};
-use crate::server::access::{Standing, UNPROVEN};
-use crate::server::service::Service;
-use crate::{Authenticator, Connector, Demand, Error, IncomingConnection, JoinRequest, JoinResponse};
+use crate::proof::wire::{Standing, UNPROVEN};
+use crate::{
+    Authenticator, Connector, Demand, Error, IncomingConnection, JoinRequest, JoinResponse, Requests,
+};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -184,18 +185,16 @@ pub(crate) async fn serve_without_member(
 /// Handles `POST /members/join`.
 pub(crate) async fn respond(
     request: Request<Incoming>,
-    service: &Service,
+    requests: &dyn Requests,
+    demand: Demand,
     standing: Standing,
 ) -> Response<Full<Bytes>> {
     let body = read_body(request, REQUEST_BYTES_MAX).await;
     match body.and_then(|body| serde_json::from_slice(&body).ok()) {
-        Some(request @ JoinRequest::Admit { .. }) => json(
-            &service
-                .requests
-                .join(request, service.shared.demand() != Demand::Nobody)
-                .await,
-        ),
-        Some(request) if standing == Standing::Member => json(&service.requests.join(request, false).await),
+        Some(request @ JoinRequest::Admit { .. }) => {
+            json(&requests.join(request, demand != Demand::Nobody).await)
+        }
+        Some(request) if standing == Standing::Member => json(&requests.join(request, false).await),
         Some(_) => json(&JoinResponse::Wait(UNPROVEN.to_owned())),
         None => text(StatusCode::BAD_REQUEST, "invalid join request\n"),
     }

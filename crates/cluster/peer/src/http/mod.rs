@@ -3,6 +3,7 @@
 pub(crate) mod additions;
 pub(crate) mod foundings;
 pub(crate) mod join;
+pub(crate) mod keys;
 pub(crate) mod probe;
 
 use crate::handlers::requests::STORE_FORMAT_WITHOUT_PATH;

@@ -1,13 +1,15 @@
 //! Fetches and stores keys for the rules in `trust.rs`.
 
+use super::bugs::ProofBug;
+use super::file;
 use super::keys::{SecretKey, Signature};
 use super::trust::{Claim, Demand, Endorsement, Fetched, Greeting, Introduction, Roster, Stored, Trust};
 use super::wire::{Answer, Network, PROOF};
-use super::{ProofBug, file};
 use crate::identity::{CLUSTER, MEMBER};
 use crate::{Connector, Error};
-use futures::FutureExt;
-use futures::future::{BoxFuture, Shared, select_ok};
+use futures::future::{BoxFuture, Shared};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use model::{ClusterId, MemberId};
 use parking_lot::Mutex;
 use seeded_bugs::seeded_bug;
@@ -15,12 +17,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 /// Time for which a request waits for its sender's key. The fetch continues, and the sender repeats its request.
 const FETCH_PATIENCE: Duration = Duration::from_millis(300);
 /// Pause after a fetch. Anyone can cause one.
 const FETCH_PAUSE: Duration = Duration::from_millis(100);
+/// Interval at which an unlisted member without a key is checked again.
+const NEWCOMER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the present state of the member, unless it has stopped.
 type RosterSource = Box<dyn Fn() -> Option<Roster> + Send + Sync>;
@@ -49,7 +53,7 @@ pub struct Authenticator {
     /// For the processes that have last greeted this member.
     proofs: Mutex<BTreeMap<MemberId, Signature>>,
     /// The fetches that are running or pausing.
-    fetches: Mutex<BTreeMap<MemberId, Fetch>>,
+    fetches: Mutex<BTreeMap<Option<MemberId>, Fetch>>,
     unsaved: watch::Sender<Option<Stored>>,
 }
 
@@ -194,12 +198,12 @@ impl Authenticator {
         self.trust.lock().awaits_endorsement(member)
     }
 
-    pub(super) fn anonymous_greeting(&self) -> Greeting {
+    pub(crate) fn anonymous_greeting(&self) -> Greeting {
         self.update(|trust| trust.greeting(None))
     }
 
     /// Responds to a request for the key.
-    pub(super) async fn greet(self: &Arc<Self>, other: Option<Introduction>) -> Greeting {
+    pub(crate) async fn greet(self: &Arc<Self>, other: Option<Introduction>) -> Greeting {
         let other = other.filter(|other| other.cluster == self.cluster.0);
         if let Some((other, roster)) = other.as_ref().zip(self.roster())
             && !self.trust.lock().has_fetched(other)
@@ -247,32 +251,65 @@ impl Authenticator {
 
     /// Asks the listed URLs of a member for its key, unless that has just happened.
     fn begin_fetch(self: &Arc<Self>, member: MemberId, roster: &Roster) -> Option<Fetch> {
-        let listed = roster.listed(member).filter(|_| member != self.member)?;
+        if member == self.member || roster.cluster.is_removed(member) {
+            return None;
+        }
+        let urls = roster.listed(member).map(|listed| listed.peer_urls.clone());
+        // All unlisted members share one fetch, because a stranger can name any ID.
+        let slot = urls.as_ref().map(|_| member);
         let start = || {
-            let (this, urls) = (self.clone(), listed.peer_urls.clone());
-            let (finish, finished) = tokio::sync::oneshot::channel::<()>();
+            let (this, (finish, finished)) = (self.clone(), oneshot::channel());
             tokio::spawn(async move {
-                let fetched = this.ask_all(member, &urls).await;
-                this.update(|trust| trust.on_fetched(member, fetched));
-                drop(finish);
+                match urls {
+                    Some(urls) => {
+                        let fetched = this.ask_all(member, &urls).await;
+                        this.update(|trust| trust.on_fetched(member, fetched));
+                        drop(finish);
+                    }
+                    None => this.follow_newcomer(member, finish).await,
+                }
                 tokio::time::sleep(FETCH_PAUSE).await;
-                this.fetches.lock().remove(&member);
+                this.fetches.lock().remove(&slot);
             });
             finished.map(drop).boxed().shared()
         };
-        Some(self.fetches.lock().entry(member).or_insert_with(start).clone())
+        Some(self.fetches.lock().entry(slot).or_insert_with(start).clone())
+    }
+
+    /// Keeps the port open while only the others list a member that has no key. It may be the leader, and has no endorsement.
+    #[seeded_bug(ProofBug::NewcomerNotLookedUp, return)]
+    async fn follow_newcomer(&self, member: MemberId, finish: oneshot::Sender<()>) {
+        let mut finish = Some(finish);
+        while let Some(roster) = self.roster().filter(|roster| roster.lacks(member))
+            && let Some(urls) = self.look_up(member, &roster).await
+            && self.ask_all(member, &urls).await == Some(Fetched::NoKey)
+        {
+            self.trust.lock().newcomer = Some(member);
+            drop(finish.take());
+            tokio::time::sleep(NEWCOMER_INTERVAL).await;
+        }
+        self.trust.lock().newcomer = None;
+    }
+
+    /// Returns the URLs of a member from the list of any other one.
+    async fn look_up(&self, member: MemberId, roster: &Roster) -> Option<Vec<String>> {
+        let ask = async |url: &String| {
+            let list = self.network.members(url).await.ok()?;
+            let found = list.members.into_iter().find(|listed| listed.id == member.0)?;
+            (list.cluster == self.cluster).then_some(found.peer_urls)
+        };
+        let others = roster.cluster.listed().filter(|other| other.id != self.member);
+        let urls: Vec<&String> = others.flat_map(|other| &other.peer_urls).collect();
+        let mut requests = Vec::new();
+        for url in urls {
+            requests.push(ask(url).boxed());
+        }
+        first_of(requests).await
     }
 
     async fn ask_all(&self, member: MemberId, urls: &[String]) -> Option<Fetched> {
         let ask = async |url: &str| self.fetched(member, &self.network.ask(url, None).await.ok()?);
-        let requests: Vec<_> = urls
-            .iter()
-            .map(|url| ask(url).map(|it| it.ok_or(())).boxed())
-            .collect();
-        match requests.is_empty() {
-            true => None,
-            false => Some(select_ok(requests).await.ok()?.0),
-        }
+        first_of(urls.iter().map(|url| ask(url).boxed()).collect()).await
     }
 
     /// Returns what the response from a listed URL says about its member. Another one may have taken over the address.
@@ -283,4 +320,15 @@ impl Authenticator {
             Answer::NoKey(cluster) => (*cluster == self.cluster).then_some(Fetched::NoKey),
         }
     }
+}
+
+/// Returns the first result that there is.
+async fn first_of<T>(requests: Vec<BoxFuture<'_, Option<T>>>) -> Option<T> {
+    let mut requests = FuturesUnordered::from_iter(requests);
+    while let Some(result) = requests.next().await {
+        if result.is_some() {
+            return result;
+        }
+    }
+    None
 }

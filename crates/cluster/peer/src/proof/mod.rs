@@ -22,6 +22,7 @@
 //! `trust.rs` has the rules, and `model.rs` checks them. `server/access.rs` lists the paths that need no proof.
 
 mod authenticator;
+mod bugs;
 mod file;
 mod keys;
 #[cfg(test)]
@@ -32,38 +33,8 @@ pub(crate) mod wire;
 
 pub use authenticator::Authenticator;
 pub(crate) use authenticator::Callee;
+pub use bugs::ProofBug;
+pub(crate) use keys::Signature;
 pub use successors::Successors;
 pub(crate) use trust::Claim;
 pub use trust::{Demand, Roster};
-
-seeded_bugs::declare! {
-    /// Bugs that the model of this module must find.
-    pub enum ProofBug {
-        /// A removed member keeps its access.
-        RemovedKeepsAccess,
-        /// A removed member can endorse others.
-        RemovedEndorses,
-        /// Any signature counts as an endorsement.
-        EndorsementUnchecked,
-        /// A member that has joined while this one was down is never accepted.
-        EndorsementIgnored,
-        /// A proof is valid for every process of its receiver.
-        ChallengeIgnored,
-        /// A member signs the challenge of whoever responds, which may have copied it from another member.
-        SignsForAnyone,
-        /// A key that doesn't fit is not fetched again.
-        KeyNeverRefreshed,
-        /// A restart forgets the keys of the others.
-        KeysNotStored,
-        /// The port stays open after the last member without a key is removed.
-        StaysOpen,
-        /// A member that may have missed `auth enable` accepts anyone.
-        OpenWithoutQuorum,
-        /// A member that joins accepts nobody, because it has no list yet.
-        JoinerKnowsNobody,
-        /// A process at any address can join.
-        StrangerJoins,
-        /// The successor of a member cannot join once that member is removed.
-        SuccessorForgotten,
-    }
-}

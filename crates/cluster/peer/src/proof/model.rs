@@ -5,7 +5,7 @@ use super::keys::{SecretKey, Signature};
 use super::trust::{Endorsement, Fetched, Greeting, Introduction, Stored, Trust};
 use super::wire::{Answer, Network};
 use super::{Authenticator, Callee, Claim, Demand, ProofBug, Roster, Successors};
-use crate::Error;
+use crate::{ClusterMembers, Error};
 use membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
 use parking_lot::Mutex;
@@ -56,6 +56,7 @@ enum Listener {
 #[derive(Default)]
 struct Links {
     listeners: BTreeMap<String, Listener>,
+    applied: BTreeMap<String, Arc<Mutex<State>>>,
     /// Senders, and the URLs that they cannot reach.
     cut: BTreeSet<(u64, String)>,
 }
@@ -76,6 +77,16 @@ impl Network for Link {
             Some(Listener::Impostor(greeting)) => Ok(Answer::Greeting(greeting)),
             None => Err(Error::TimedOut { peer: url.to_owned() }),
         }
+    }
+
+    async fn members(&self, url: &str) -> Result<ClusterMembers, Error> {
+        self.ask(url, None).await?;
+        let applied = self.1.lock().applied[url].lock().clone();
+        let members = cluster(&applied.members, &applied.removed);
+        Ok(ClusterMembers {
+            cluster: CLUSTER,
+            members: members.members().map(Member::to_pb).collect(),
+        })
     }
 }
 
@@ -104,6 +115,8 @@ enum Step {
     EnableAuth,
     Stop(u64),
     Start(u64),
+    /// The first member starts, and only the second can bring it up to date.
+    StartBehind(u64, u64),
     Upgrade(u64),
     /// To 0.6, or back to etcd.
     RollBack(u64),
@@ -158,6 +171,7 @@ impl World {
 
     fn install(&mut self, id: u64, is_old: bool) {
         let applied = Arc::new(Mutex::new(self.state.clone()));
+        self.links.lock().applied.insert(url(id), applied.clone());
         let machine = Machine {
             is_old,
             applied,
@@ -340,6 +354,12 @@ impl World {
             Step::EnableAuth => self.commit(|world| world.state.has_auth = true),
             Step::Stop(id) => self.stop(id),
             Step::Start(id) => self.start(id),
+            Step::StartBehind(id, leader) => {
+                self.start(id);
+                if !self.connect(leader, id).await {
+                    return Err(format!("{id} refuses its leader"));
+                }
+            }
             Step::Upgrade(id) | Step::RollBack(id) => {
                 self.machine(id).is_old = matches!(step, Step::RollBack(_));
                 self.start(id);
@@ -468,6 +488,8 @@ const PROCEDURES: &[(bool, &[Step])] = {
         (false, &[Stop(3), EnableAuth, Stop(1), Stop(2), Start(3), Start(1), Start(2)]),
         // It also lists a member that it has never reached.
         (false, &[Add(4), Stop(4), LoseKeys(3), Stop(3), EnableAuth, Stop(1), Stop(2), Start(3)]),
+        // It was down while etcd or 0.6 joined.
+        (false, &[EnableAuth, Stop(3), Add(4), RollBack(4), StartBehind(3, 4)]),
         // All others are replaced while a member is down, as in a switch of sites.
         (false, &[EnableAuth, Stop(3), Add(4), Remove(1), Add(5), Remove(2), Start(3)]),
         (false, &[EnableAuth, RestoreAll, LoseKeys(2), Repair(1), Force(3), Add(4), Add(5)]),

@@ -3,7 +3,7 @@
 //! Its only proof is that it serves the URLs of a listed member. The replacement removes that member first, and the process
 //! may have to ask again afterward, perhaps another leader. So every member remembers whom it has seen in such a place.
 
-use super::ProofBug;
+use super::bugs::ProofBug;
 use membership::Cluster;
 use seeded_bugs::seeded_bug;
 use std::time::Duration;

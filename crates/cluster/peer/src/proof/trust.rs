@@ -1,6 +1,6 @@
 //! What a member knows about the keys of the others, and whom it therefore accepts. Without I/O.
 
-use super::ProofBug;
+use super::bugs::ProofBug;
 use super::keys::{PublicKey, SecretKey, Signature, Statement};
 use membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
@@ -44,6 +44,11 @@ impl Roster {
             }
         };
         Roster { cluster, demand }
+    }
+
+    /// Returns whether this member has applied neither the addition nor the removal of another one.
+    pub(super) fn lacks(&self, id: MemberId) -> bool {
+        self.listed(id).is_none() && !self.cluster.is_removed(id)
     }
 
     pub(super) fn listed(&self, id: MemberId) -> Option<&Member> {
@@ -135,6 +140,8 @@ pub(super) struct Trust {
     challenge: u128,
     /// The members whose listed URLs did not respond to the last request for their key.
     silent: BTreeSet<u64>,
+    /// A member without a key that only the others list, because it has joined while this one was down.
+    pub(super) newcomer: Option<MemberId>,
 }
 
 impl Trust {
@@ -162,6 +169,7 @@ impl Trust {
             is_saved,
             challenge,
             silent: BTreeSet::new(),
+            newcomer: None,
         }
     }
 
@@ -313,6 +321,7 @@ impl Trust {
         let known = self.stored.fetched.keys().copied().map(MemberId);
         known
             .filter(|id| self.has_no_key(*id) && roster.listed(*id).is_some())
+            .chain(self.newcomer.filter(|id| roster.lacks(*id)))
             .collect()
     }
 

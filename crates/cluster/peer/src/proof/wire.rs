@@ -1,25 +1,25 @@
 //! The requests for keys, and the header with the proof.
 
-use super::Authenticator;
-use super::keys::Signature;
-use super::trust::{Claim, Greeting, Introduction};
-use crate::http::foundings::caller_of;
-use crate::http::{call, is_not_found, json, read_body, text};
-use crate::{Connector, Error, IncomingConnection, members_of};
-use bytes::Bytes;
-use futures::stream::BoxStream;
-use http::{HeaderMap, Method, Request, Response, StatusCode};
-use http_body_util::Full;
-use hyper::body::Incoming;
+use super::trust::{Greeting, Introduction};
+use crate::http::{call, is_not_found};
+use crate::{ClusterMembers, Connector, Error, members_of};
 use model::ClusterId;
-use std::io;
 use std::sync::Arc;
 
 pub(crate) const PATH: &str = "/quorate/key";
 pub(crate) const PROOF: &str = "quorate-proof";
 
-/// Largest accepted introduction: one with all its endorsements.
-const INTRODUCTION_BYTES_MAX: usize = 8 << 10;
+/// Error for a request without a valid proof. Members repeat such a request.
+pub(crate) const UNPROVEN: &str = "the sender has not proved that it is a member: the receiver must list it, and reach its peer URL \
+                        (docs/threat-model.md#the-peer-port)";
+
+/// The sender of a request, as far as it is known.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Standing {
+    /// It has a proof, or the port is open.
+    Member,
+    Stranger,
+}
 
 /// The response to a request for a key.
 pub(super) enum Answer {
@@ -32,6 +32,8 @@ pub(super) enum Answer {
 #[tonic::async_trait]
 pub(super) trait Network: Send + Sync {
     async fn ask(&self, url: &str, own: Option<Introduction>) -> Result<Answer, Error>;
+
+    async fn members(&self, url: &str) -> Result<ClusterMembers, Error>;
 }
 
 #[tonic::async_trait]
@@ -46,35 +48,8 @@ impl Network for Arc<dyn Connector> {
             Err(error) => Err(error),
         }
     }
-}
 
-/// Returns the sender that a request names, and its proof.
-pub(crate) fn claim_of(headers: &HeaderMap) -> Claim {
-    let proof = headers.get(PROOF).and_then(|value| value.to_str().ok());
-    Claim::new(
-        caller_of(headers).map(|(_, member)| member),
-        proof.map(|proof| Signature(proof.to_owned())),
-    )
-}
-
-/// Handles a request for [`PATH`].
-pub(crate) async fn respond(request: Request<Incoming>, own: &Arc<Authenticator>) -> Response<Full<Bytes>> {
-    if request.method() != Method::POST {
-        return json(&own.greet(None).await);
+    async fn members(&self, url: &str) -> Result<ClusterMembers, Error> {
+        members_of(&**self, url).await
     }
-    let body = read_body(request, INTRODUCTION_BYTES_MAX).await;
-    match body.and_then(|body| serde_json::from_slice(&body).ok()) {
-        Some(introduction) => json(&own.greet(Some(introduction)).await),
-        None => text(StatusCode::BAD_REQUEST, "invalid introduction\n"),
-    }
-}
-
-/// Serves only the key of a member that repairs itself, until `incoming` ends or the future is dropped.
-pub async fn serve_key(
-    incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>,
-    own: &Authenticator,
-) {
-    let greeting = own.anonymous_greeting();
-    let respond = |request: &Request<Incoming>| (request.uri().path() == PATH).then(|| json(&greeting));
-    crate::http::join::serve_without_member(incoming, || true, respond).await;
 }

@@ -3,9 +3,9 @@
 use super::service::Service;
 use crate::ConnectionHandle;
 use crate::http::foundings::{self, caller_of};
-use crate::http::{CAPABILITIES_PATH, STORE_ENGINE_PATH, STORE_FORMAT_PATH, join, text};
+use crate::http::{CAPABILITIES_PATH, STORE_ENGINE_PATH, STORE_FORMAT_PATH, join, keys, text};
 use crate::identity::{CLUSTER_MISMATCH, REMOVED, TO};
-use crate::proof::wire;
+use crate::proof::wire::{self, Standing, UNPROVEN};
 use crate::snapshot::fetch;
 use http::{Extensions, HeaderMap, Request, Response, StatusCode};
 use hyper::body::Incoming;
@@ -13,10 +13,6 @@ use rejections::Port;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
-
-/// Error for a request without a valid proof. Members repeat such a request.
-pub(crate) const UNPROVEN: &str = "the sender has not proved that it is a member: the receiver must list it, and reach its peer URL \
-                        (docs/threat-model.md#the-peer-port)";
 
 /// Who can use a path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,14 +46,6 @@ impl Access {
     }
 }
 
-/// The sender of a request, as far as it is known.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Standing {
-    /// It has a proof, or the port is open.
-    Member,
-    Stranger,
-}
-
 impl Service {
     /// Checks the proof of a request. Its connection then lasts only as long as the proof is accepted.
     pub(super) async fn standing(
@@ -72,7 +60,7 @@ impl Service {
         let Some(connection) = extensions.get::<ConnectionHandle>() else {
             return Standing::Stranger;
         };
-        let mut claim = connection.recall(wire::claim_of(headers));
+        let mut claim = connection.recall(keys::claim_of(headers));
         // A connection of HTTP/2 buffers megabytes for the requests that wait.
         let is_admitted = match is_http2 {
             true => authenticator.admits_now(&mut claim),

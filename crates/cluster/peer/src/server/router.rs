@@ -1,13 +1,14 @@
 //! Passes each request on a peer URL to its handler.
 
-use super::access::{Access, Standing};
+use super::access::Access;
 use super::removed;
 use super::service::Service;
 use crate::connection::direct;
 use crate::handlers::etcd::is_etcd_path;
-use crate::http::{self, foundings, join};
+use crate::http::{self, foundings, join, keys};
 use crate::identity::REMOVED;
-use crate::proof::{Authenticator, wire};
+use crate::proof::Authenticator;
+use crate::proof::wire::{self, Standing};
 use crate::snapshot::fetch;
 use ::http::header::{CONTENT_TYPE, ORIGIN};
 use ::http::{Method, Request, Response, StatusCode, Version};
@@ -115,7 +116,8 @@ impl Router {
     async fn route_http(self, request: Request<Incoming>, standing: Standing) -> Response<Body> {
         let cluster = self.service.shared.identity.cluster;
         if request.method() == Method::POST && request.uri().path() == join::JOIN_PATH {
-            let response = join::respond(request, &self.service, standing).await;
+            let Service { shared, requests } = &self.service;
+            let response = join::respond(request, &**requests, shared.demand(), standing).await;
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
         let path = request.uri().path();
@@ -124,7 +126,7 @@ impl Router {
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
         if let Some(authenticator) = self.authenticator().filter(|_| path == wire::PATH) {
-            let response = wire::respond(request, &authenticator).await;
+            let response = keys::respond(request, &authenticator).await;
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
         if (path == direct::PATH || path == fetch::PATH || is_etcd_path(path))

@@ -14,7 +14,7 @@ use crate::http::foundings::{STAGE, caller_of};
 use crate::http::text;
 use crate::identity::{CLUSTER, CLUSTER_MISMATCH, MEMBER, REMOVED};
 use crate::proof::Callee;
-use crate::proof::wire::PROOF;
+use crate::proof::wire::{PROOF, UNPROVEN};
 use crate::server::connection_handle::ConnectionHandle;
 use crate::shared::Shared;
 use crate::{Authenticator, Connector, Requests, StoreRequest, checksum};
@@ -58,7 +58,7 @@ pub enum FetchError {
     #[error("{REMOVED}")]
     Removed,
     /// The source doesn't know the requesting member's key.
-    #[error("{}", crate::server::access::UNPROVEN)]
+    #[error("{}", UNPROVEN)]
     Unproven,
     /// Any other reason. A later attempt may succeed.
     #[error("{0}")]

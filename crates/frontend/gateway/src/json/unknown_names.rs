@@ -153,7 +153,7 @@ impl Walk {
         });
         let lacks = |field: &FieldDescriptor| given(field).is_none_or(is_default);
         let advice = advice.or_else(|| {
-            let field = guarding_field(descriptor, value).filter(lacks)?;
+            let field = guarding_field(descriptor, name, value).filter(lacks)?;
             Some(format!("did you mean {:?}?", field.name()))
         });
         advice.map_or(Ok(()), |advice| {
@@ -166,12 +166,16 @@ impl Walk {
 }
 
 /// Returns the field that could hold this value, and without which a write has no condition or no password.
-fn guarding_field(descriptor: &MessageDescriptor, value: &Value) -> Option<FieldDescriptor> {
-    let is_comparison = |value: &Value| value.get("key").is_some();
+fn guarding_field(descriptor: &MessageDescriptor, name: &str, value: &Value) -> Option<FieldDescriptor> {
+    let is_comparison = |value: &Value| {
+        ["target", "result", "version"]
+            .iter()
+            .any(|field| value.get(field).is_some())
+    };
     descriptor.get_field_by_name(match value {
         Value::Array(items) if items.iter().any(is_comparison) => "compare",
         value if is_comparison(value) => "compare",
-        Value::String(text) if !text.is_empty() => "password",
+        Value::String(text) if !text.is_empty() && letters(name).contains("pass") => "password",
         _ => return None,
     })
 }
@@ -389,7 +393,7 @@ mod tests {
                 json!({"success": [{"request_put": {}, "lease": 7}]}),
                 r#"inside "request_put""#,
             ),
-            (Rpc::Txn, json!({"guards": [{"key": "YQ=="}]}), r#""compare"?"#),
+            (Rpc::Txn, json!({"guards": [{"target": "MOD"}]}), r#""compare"?"#),
             (Rpc::UserAdd, json!({"passphrase": "secret"}), r#""password"?"#),
             (
                 Rpc::UserChangePassword,

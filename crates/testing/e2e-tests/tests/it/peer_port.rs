@@ -234,6 +234,23 @@ async fn only_a_successor_joins_by_itself() {
         .await;
 }
 
+/// The member that has moved can call the other one, which still has its old address.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_link_that_works_one_way_is_enough() {
+    let mut cluster = Cluster::start(3).await;
+    enable_auth(&cluster).await;
+    assert_serves(&cluster, 1).await;
+    for member in &mut cluster.members {
+        member.stop().await;
+    }
+    let port = e2e_tests::reserve_port();
+    let moved = format!("--listen-peer-urls=http://127.0.0.1:{}", port.port());
+    cluster.members[1].replace_flag("listen-peer-urls", &[moved]);
+    cluster.members[0].start();
+    cluster.members[1].start();
+    assert_serves(&cluster, 0).await;
+}
+
 #[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn the_port_is_open_only_beside_etcd() {

@@ -1,0 +1,35 @@
+//! Seeded bugs in the rules for peers.
+
+seeded_bugs::declare! {
+    /// Bugs that `model.rs` must find.
+    pub enum ProofBug {
+        /// A removed member keeps its access.
+        RemovedKeepsAccess,
+        /// A removed member can endorse others.
+        RemovedEndorses,
+        /// Any signature counts as an endorsement.
+        EndorsementUnchecked,
+        /// A member that has joined while this one was down is never accepted.
+        EndorsementIgnored,
+        /// A proof is valid for every process of its receiver.
+        ChallengeIgnored,
+        /// A member signs the challenge of whoever responds, which may have copied it from another member.
+        SignsForAnyone,
+        /// A key that doesn't fit is not fetched again.
+        KeyNeverRefreshed,
+        /// A restart forgets the keys of the others.
+        KeysNotStored,
+        /// The port stays open after the last member without a key is removed.
+        StaysOpen,
+        /// A member that may have missed `auth enable` accepts anyone.
+        OpenWithoutQuorum,
+        /// A member that joins accepts nobody, because it has no list yet.
+        JoinerKnowsNobody,
+        /// A member without a key is never accepted if it has joined while this one was down.
+        NewcomerNotLookedUp,
+        /// A process at any address can join.
+        StrangerJoins,
+        /// The successor of a member cannot join once that member is removed.
+        SuccessorForgotten,
+    }
+}
