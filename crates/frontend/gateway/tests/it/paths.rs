@@ -68,6 +68,21 @@ fn encode(method: Rpc, request: &Value) -> Bytes {
     [&[0][..], &len, &message].concat().into()
 }
 
+/// Returns a request without the fields that the method does not have, which a write could reject as misplaced.
+fn to_json(method: Rpc, request: &Value) -> String {
+    let mut request = request.clone();
+    if let Some((descriptor, fields)) =
+        gateway::audit::request_descriptor(method).zip(request.as_object_mut())
+    {
+        fields.retain(|name, _| {
+            descriptor
+                .fields()
+                .any(|field| [field.name(), field.json_name()].contains(&&**name))
+        });
+    }
+    request.to_string()
+}
+
 /// Begins a call on a connection of its own.
 pub async fn call(
     server: &Server,
@@ -81,7 +96,7 @@ pub async fn call(
     let (uri, content_type, parts) = match path {
         Path::WebSocket => return call_over_websocket(socket, method, request, token).await,
         Path::Json => {
-            let body = Bytes::from(request.to_string());
+            let body = Bytes::from(to_json(method, request));
             (json_path(method).unwrap(), "application/json", vec![body])
         }
         Path::Direct => (method.path(), "application/grpc", vec![encode(method, request)]),
@@ -140,7 +155,10 @@ async fn call_over_websocket(
             .insert("authorization", token.parse().unwrap());
     }
     let (mut socket, _) = tokio_tungstenite::client_async(upgrade, socket).await.unwrap();
-    socket.send(Message::text(request.to_string())).await.unwrap();
+    socket
+        .send(Message::text(to_json(method, request)))
+        .await
+        .unwrap();
     let responses = socket.map(|message| {
         let data = message.unwrap().into_data();
         let outcome = None;
