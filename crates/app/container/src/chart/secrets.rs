@@ -138,6 +138,10 @@ impl Secret {
 }
 
 /// All members share one certificate, which is its own CA. So no other certificate is trusted.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a certificate says from when on it is valid"
+)]
 fn peer_certificate(dir: &std::path::Path, domain: &str) -> Result<Value, Box<dyn std::error::Error>> {
     let hosts = [format!("*.{domain}")];
     // Its log is about `--auto-tls`.

@@ -220,8 +220,10 @@ async fn root_sees_who_was_denied_which_keys_on_every_path() {
         }
     }
     for (user, expected) in [("root", expected), ("ada", Vec::new())] {
-        let mut request = console::pb::OverviewRequest::default();
-        request.with_timeline = true;
+        let request = console::pb::OverviewRequest {
+            with_timeline: true,
+            ..Default::default()
+        };
         let request = with_token(request, "token", &token(&server, user).await);
         let overview = format!("{:?}", server.console().await.overview(request).await.unwrap());
         let texts = overview.split('"').filter(|text| text.starts_with("Rejected"));
