@@ -420,6 +420,8 @@ impl Host {
             .collect::<Vec<_>>()
             .join(":");
         env.push(("LD_PRELOAD", &libraries));
+        // The restore takes its snapshot from the only survivor, as in etcd's disaster recovery.
+        env.push(("QUORATE_UNSAFE_ALLOW", "snapshot-without-quorum"));
         member.set_env(&env);
         let address = SocketAddr::new(ip, member.client_port);
         let entrances = match security {
