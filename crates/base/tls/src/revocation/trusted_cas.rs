@@ -47,12 +47,7 @@ impl TrustedCas {
     /// Looks at the file, and returns whether there are new CAs to enforce. A half-written file can be valid, so its content
     /// only counts when the next look finds it unchanged.
     pub(super) fn update(&self) -> bool {
-        let read = |_: &TrustedRoots| match files::trusted_roots(Some(&self.path)) {
-            // Only this error can pass without a change of the file.
-            Err(error @ Error::Read { .. }) => Err(error),
-            result => Ok(result.unwrap_or_default()),
-        };
-        let Ok(roots) = self.file.current(read) else {
+        let Ok(roots) = self.current() else {
             return false;
         };
         let mut state = self.state.lock();
@@ -76,11 +71,22 @@ impl TrustedCas {
             return false;
         };
         // A connection outlives the expiry of its certificate, and a renewed CA can be younger than the connection.
-        [now(), handshake].into_iter().all(|time| {
+        let is_unknown = [now(), handshake].into_iter().all(|time| {
             roots
                 .verify_tolerantly(leaf, intermediates, self.purpose, time)
                 .is_err()
-        })
+        });
+        // A handshake accepts a new CA at once, before the file with it is enforced.
+        is_unknown && self.current().is_ok_and(|current| Arc::ptr_eq(&current, &roots))
+    }
+
+    fn current(&self) -> Result<Arc<TrustedRoots>, Error> {
+        self.file
+            .current(|_| match files::trusted_roots(Some(&self.path)) {
+                // Only this error can pass without a change of the file.
+                Err(error @ Error::Read { .. }) => Err(error),
+                result => Ok(result.unwrap_or_default()),
+            })
     }
 }
 

@@ -224,3 +224,29 @@ async fn a_removed_ca_ends_its_connections_in_both_directions_and_no_others() {
     assert!(!works(&mut (test.guard(late), near)).await);
     assert!(works(&mut kept).await && works(&mut test.connect(6).await).await);
 }
+
+/// Fault: the clients of a new CA are cut off until the thread has read the file twice.
+#[tokio::test]
+async fn an_added_ca_is_trusted_at_once() {
+    let authority = TestCa::new();
+    let [removed, added] = ["removed", "added"].map(|name| TestCa::named(name, |_| {}));
+    let [kept_pem, removed_pem, added_pem] =
+        [&authority, &removed, &added].map(|ca| std::fs::read(ca.file()).unwrap());
+    let file = authority.dir.path().join("bundle.pem");
+    std::fs::write(&file, [&kept_pem[..], &removed_pem].concat()).unwrap();
+    let server = Server::new(Options {
+        certificate: Some(authority.issue(&leaf(SERVER_SERIAL))),
+        trusted_ca: Some(file.clone()),
+        ..Options::default()
+    });
+    let test = Test {
+        authority,
+        server: server.unwrap(),
+    };
+    let (mut witness, _near) = test.connect_with(removed.issue(&leaf(1))).await;
+    std::fs::write(&file, &kept_pem).unwrap();
+    assert!(is_aborted(async move { witness.read_u8().await }).await);
+
+    std::fs::write(&file, [kept_pem, added_pem].concat()).unwrap();
+    assert!(works(&mut test.connect_with(added.issue(&leaf(2))).await).await);
+}
