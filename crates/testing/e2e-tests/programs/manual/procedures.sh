@@ -49,7 +49,7 @@ is_as_shown() {
     local shown=$WORK/steps/$STEP.shown lines line n is_partial=false
     [ -e "$shown" ] || return 0
     # As backup.md says, this warning can follow a restart. Whether it does depends on the length of the election.
-    mapfile -t lines < <(outline "$WORK/printed" | grep -v '^# warn the times of the writes in this span are unknown')
+    mapfile -t lines < <(outline "$WORK/printed" | sed '/^# warn the times of the writes in this span are unknown/d')
     while read -r line; do
         [ "$line" != … ] || { is_partial=true && continue; }
         for n in "${!lines[@]}"; do
