@@ -106,5 +106,9 @@ seeded_bugs::declare! {
         EmptyChunksKept,
         /// Each key that is created in an empty chunk keeps a chunk of its own.
         FragmentsKept,
+        /// Each key of a sorted batch keeps a chunk of its own.
+        BatchesSeparated,
+        /// The chunks that deletions and fragments leave behind have no limit.
+        ChunksUnbounded,
     }
 }

@@ -78,6 +78,11 @@ impl KeyCountIndex {
         self.blocks.iter().map(|block| block.total).sum()
     }
 
+    /// Returns the number of chunks.
+    pub fn chunks(&self) -> u64 {
+        self.blocks.iter().map(|block| block.counts.len() as u64).sum()
+    }
+
     /// Returns the chunk that contains `key`.
     pub fn chunk(&self, key: &[u8]) -> Chunk {
         let (at, inner) = self.find(key);
@@ -224,7 +229,6 @@ impl KeyCountIndex {
     }
 
     /// Iterates over all chunks.
-    #[cfg(test)]
     pub fn iter(&self) -> impl Iterator<Item = (&Bytes, u64)> {
         self.blocks
             .iter()

@@ -3,6 +3,8 @@
 //! Reading a chunk can be slow although it has few rows: after a compaction, the engine has to pass its own tombstones. So
 //! no change always causes a read. A key that is created in an empty chunk gets a chunk of its own, whatever is around
 //! it. Only a few changes, which are drawn by lot, read their surroundings and choose better fences.
+//!
+//! The memory of the index does not depend on that luck: no commit leaves more than [`chunks_max`] chunks.
 
 use super::index::KeyCountIndex;
 use super::index_rows;
@@ -20,6 +22,14 @@ use storage::Batch;
 /// Chunks on each side that are merged at most, and creations in empty chunks for each such attempt. Both are the same, so
 /// that fragments disappear as fast as they appear.
 const NEIGHBORS_MAX: u64 = 32;
+
+/// Most keys of one commit that get their own chunks. More of them repay a read, and would be too many for one merge.
+const SEPARATED_MAX: u64 = NEIGHBORS_MAX / 4;
+
+/// Returns the most chunks for this many live keys: four times the usual number, and 16,384 for runs of deleted keys.
+fn chunks_max(live_keys: u64, chunk_keys: u64) -> u64 {
+    4 * (live_keys / chunk_keys) + 16 * chunk_keys.min(NEIGHBORS_MAX).pow(2)
+}
 
 /// The chunks with uncommitted changes, by fence.
 #[derive(Default)]
@@ -73,6 +83,7 @@ impl ChangedChunks {
         for (fence, changes) in self.0 {
             index.update(&fence, changes)?;
         }
+        index.bound_chunks();
         if cfg!(debug_assertions) {
             index.counts.check_invariants();
         }
@@ -104,14 +115,16 @@ struct Rebalancer<'a> {
 
 impl Rebalancer<'_> {
     #[seeded_bug(DeletedKeysBug::RunsNotFound, changes.is_drawn(self.chunk_keys) => false)]
+    #[seeded_bug(DeletedKeysBug::BatchesSeparated, SEPARATED_MAX => u64::MAX)]
     fn update(&mut self, fence: &[u8], changes: Changes) -> Result<()> {
         // It may have been merged with an earlier one since.
         let chunk = self.counts.bounds(fence);
         let (fence, count) = (chunk.fence.clone(), chunk.count);
+        let are_few = count <= self.chunk_keys.min(SEPARATED_MAX);
         if count == 0 {
             index_rows::put(self.batch, &fence, 0);
             self.merge_empty_neighbors(&fence);
-        } else if changes.was_empty && count <= self.chunk_keys && self.is_empty_in_snapshot(&fence) {
+        } else if changes.was_empty && are_few && self.is_empty_in_snapshot(&fence) {
             self.separate_new_keys(&fence)?;
             if changes.is_drawn(self.chunk_keys.min(NEIGHBORS_MAX))
                 && let Some(fence) = self.merge_fragments(&fence)
@@ -129,6 +142,29 @@ impl Rebalancer<'_> {
             index_rows::put(self.batch, &fence, count);
         }
         Ok(())
+    }
+
+    /// If there are too many chunks, merges all neighbors that fit into one, without reading them. Any two neighbors then
+    /// have more keys than a chunk should have, so at most half of the limit is left.
+    #[seeded_bug(DeletedKeysBug::ChunksUnbounded, return)]
+    fn bound_chunks(&mut self) {
+        if self.counts.chunks() <= chunks_max(self.counts.total(), self.chunk_keys) {
+            return;
+        }
+        let mut merged: Vec<(Bytes, u64)> = Vec::new();
+        for (fence, count) in self.counts.iter() {
+            match merged.last_mut() {
+                Some((_, sum)) if *sum + count <= self.chunk_keys => {
+                    *sum += count;
+                    index_rows::delete(self.batch, fence);
+                }
+                _ => merged.push((fence.clone(), count)),
+            }
+        }
+        for (fence, count) in &merged {
+            index_rows::put(self.batch, fence, *count);
+        }
+        self.counts = KeyCountIndex::new(merged);
     }
 
     /// Returns whether all live keys of the chunk at `fence` are uncommitted.

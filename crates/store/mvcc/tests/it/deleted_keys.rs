@@ -6,6 +6,7 @@ use model::KeyRange;
 use model::pb::etcdserverpb::RangeRequest;
 use model::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
 use mvcc::{DeletedKeysBug, Options, Read, Store, Writer};
+use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 use storage::faulty::{FaultyBackend, Operation};
@@ -32,6 +33,8 @@ fn requests_read_few_rows_however_many_keys_were_deleted() {
 seeded_bugs::test_detection!(each_seeded_bug_is_found, DeletedKeysBug, || {
     !std::panic::catch_unwind(|| most_rows(1)).is_ok_and(|rows| rows <= ROWS_MAX)
         || chunks_of_new_keys() > CHUNKS_MAX
+        || chunks_of_sorted_batches() > BATCH_CHUNKS_MAX
+        || !chunks_are_bounded()
         || !crate::random::is_like_the_model()
 });
 
@@ -72,6 +75,70 @@ fn chunks_of_new_keys() -> usize {
         uses.chunks()
     });
     chunks.into_iter().max().unwrap()
+}
+
+#[test]
+fn keys_of_sorted_batches_share_their_chunks() {
+    let chunks = chunks_of_sorted_batches();
+    assert!(chunks <= BATCH_CHUNKS_MAX, "{chunks}");
+}
+
+/// The first small batches keep their fragments until one of them is drawn. A chunk for each key would make 6,000.
+const BATCH_CHUNKS_MAX: usize = 500;
+
+fn chunks_of_sorted_batches() -> usize {
+    let ascending = Vec::from_iter((0..3000).map(|number| bytes(&format!("{number:04}"))));
+    let descending = Vec::from_iter(ascending.iter().rev().cloned());
+    let mut most = 0;
+    for keys in [ascending, descending] {
+        for size in [2, 7, 8, 9, 16, 17, 31, 32, 33, 100] {
+            let mut uses = Uses::new();
+            keys.chunks(size).for_each(|batch| uses.put(batch));
+            most = most.max(uses.chunks());
+        }
+    }
+    most
+}
+
+#[test]
+fn the_live_keys_bound_the_chunks_after_every_commit() {
+    assert!(chunks_are_bounded());
+}
+
+/// Creates batches in any order and deletes most of their keys. Compares counts with a set of the live keys.
+fn chunks_are_bounded() -> bool {
+    const CHUNK_KEYS: usize = 8;
+    let options = || Options {
+        chunk_keys: Some(CHUNK_KEYS as u32),
+        ..Options::default()
+    };
+    let (mut uses, mut live) = (Uses::with(options()), BTreeSet::new());
+    for round in 0..600 {
+        let (group, size) = (uses.random.below(1 << 40), 1 + uses.random.below(60));
+        let mut keys = Vec::from_iter((0..size).map(|number| bytes(&format!("{group:012x}/{number:02}"))));
+        for part in keys.chunks(1 + uses.random.below(40) as usize) {
+            uses.put(part);
+        }
+        live.extend(keys.extract_if(.., |_| uses.random.below(16) == 0));
+        uses.delete(&keys);
+        if round % 100 == 99 {
+            (uses.store, uses.writer) = Store::open(uses.engine.clone(), options()).unwrap();
+            uses.store.verify().unwrap();
+        }
+        let start = bytes(&format!("{:012x}", uses.random.below(1 << 40)));
+        let request = RangeRequest {
+            key: start.clone(),
+            range_end: bytes("\0"),
+            count_only: true,
+            ..Default::default()
+        };
+        let count = uses.store.view().range(&request).unwrap().count as usize;
+        let chunks_max = 4 * (live.len() / CHUNK_KEYS) + 16 * CHUNK_KEYS.pow(2);
+        if count != live.range(start..).count() || uses.chunks() > chunks_max {
+            return false;
+        }
+    }
+    true
 }
 
 /// Otherwise the index would keep growing with the keys that once had deleted ones between them.
@@ -149,8 +216,12 @@ struct Uses {
 
 impl Uses {
     fn new() -> Uses {
+        Uses::with(Options::default())
+    }
+
+    fn with(options: Options) -> Uses {
         let engine = Arc::new(FaultyBackend::new(Arc::new(MemoryBackend::new())));
-        let (store, writer) = Store::open(engine.clone(), Options::default()).unwrap();
+        let (store, writer) = Store::open(engine.clone(), options).unwrap();
         let random = SplitMix64(1);
         Uses {
             engine,
