@@ -470,7 +470,12 @@ fn configure(node: &Handle, config: &Config) {
     node.raft().set_one_round_trip(config.one_round_trip);
     node.raft().set_auto_handover(config.auto_handover);
     if config.compact_when_full {
-        node.compact_when_full();
+        let data_dir = config.data_dir.clone();
+        node.compact_when_full(move || {
+            let disk = rustix::fs::statvfs(&data_dir).ok()?;
+            // Some file systems report no size at all.
+            (disk.f_blocks > 0).then(|| disk.f_bavail.saturating_mul(disk.f_frsize))
+        });
     }
     crate::data::log_disk::keep_extra_segments(config, node);
     let cores = std::thread::available_parallelism().map_or(1, usize::from);

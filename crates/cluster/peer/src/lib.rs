@@ -42,6 +42,7 @@
 //! | `GET`, `POST /quorate/key` | the member's public key | the port is open to anyone |
 //! | `GET /quorate/capabilities` | the names of the member's capabilities (`node/src/capabilities.rs`), as a JSON array | they are inferred from its store format |
 //! | `GET /quorate/store-format` | the newest store format that the member accepts in a snapshot | it gets format 2, or an export in etcd's format if it is running etcd |
+//! | `GET /quorate/history-quota` | its quota if it has `compact-when-full`, or else `null` | it doesn't count toward the majority that discards history |
 //! | `GET /quorate/store-engine` | name and key limit of its storage engine | it gets the files of the sender's engine |
 //! | `GET`, `POST /quorate/founding` | exchange of the two members' founding IDs and lineages | Quorate can't tell whether it has diverged |
 //! | `POST /quorate/store` | a verified copy of the store, for a repair. Headers: `quorate-index-min`, `quorate-new-entry`, `quorate-store-engine`. The response is a sequence of lengths and `SnapshotChunk`s | another member is asked |

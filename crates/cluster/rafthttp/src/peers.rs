@@ -325,6 +325,14 @@ impl Peers {
         }
     }
 
+    /// Queries a member for the quota for which it would discard history. etcd never does that.
+    pub async fn history_quota_of(&self, id: MemberId) -> Result<Option<u64>, Error> {
+        match self.etcd(id) {
+            Some(_) => Ok(None),
+            None => self.quorate.history_quota_of(id).await,
+        }
+    }
+
     /// Completes when another member reports that this one was removed from the cluster.
     pub async fn removed(&self) {
         let Some(shared) = &self.mixed else {

@@ -131,6 +131,11 @@ impl node::Peers for PeerClient {
         Box::pin(async move { peers.store_format_of(member).await.ok() })
     }
 
+    fn history_quota(&self, member: MemberId) -> BoxFuture<Option<u64>> {
+        let peers = self.peers.clone();
+        Box::pin(async move { peers.history_quota_of(member).await.ok().flatten() })
+    }
+
     fn store_engine(&self, member: MemberId) -> BoxFuture<Option<String>> {
         let peers = self.peers.clone();
         Box::pin(async move { Some(peers.store_engine_of(member).await.ok()??.name) })
@@ -429,6 +434,10 @@ impl peer::Requests for PeerRequestHandler {
 
     fn capabilities(&self) -> Option<Vec<String>> {
         Some(self.get()?.capabilities())
+    }
+
+    fn history_quota(&self) -> Option<u64> {
+        self.get()?.history_quota()
     }
 
     fn store_format(&self) -> u8 {

@@ -179,6 +179,7 @@ impl EffectRunner {
             node.wakeups
                 .compact_when_full
                 .wake_by(node.clock.now() + SOON / 10);
+            node.purge_before_next_write();
         }
         if compact {
             node.wakeups.compaction.wake();

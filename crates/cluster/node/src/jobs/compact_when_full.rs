@@ -1,17 +1,18 @@
-//! Discards the oldest history before the store reaches its quota. `space/history_limit.rs` has the rules.
+//! Discards the oldest history before the store outgrows its quota or its disk. `space/history_limit.rs` has the rules.
 
 use super::job::{Job, NEVER};
 use crate::space::CompactionBug;
-use crate::space::history_limit::{HistoryLimits, Target};
+use crate::space::history_limit::{Ages, HistoryLimits, Space, Target};
 use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::CompactionRequest;
 use model::{MemberEvent, Request, Revision};
-use mvcc::Read;
+use mvcc::{Read, View};
 use seeded_bugs::seeded_bug;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Interval of checks near the quota. Writes cause earlier ones.
+/// Interval of checks near the limit. Writes cause earlier ones, which don't measure the disk.
 const NEAR_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval of other checks, and after an error.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -20,11 +21,16 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct CompactWhenFull {
     node: Arc<NodeInner>,
+    ages: Ages,
+    /// The bytes that the store takes or could take on its disk, and the time of the next measurement.
+    disk: (Option<u64>, Duration),
     /// The last proposal, and its time.
     proposed: Option<(Revision, Duration)>,
     /// The compacted revision at which the next one was too large to discard, and its allowance. Reading it again would
     /// show the same.
     spared_at: Option<(Revision, u64)>,
+    /// The newest deletion that the last target would have made final.
+    deletion: Option<Revision>,
     /// After an error, wake-ups wait until this time too.
     retry_at: Duration,
 }
@@ -33,69 +39,87 @@ impl CompactWhenFull {
     pub(crate) fn new(node: Arc<NodeInner>) -> CompactWhenFull {
         CompactWhenFull {
             node,
+            ages: Ages::default(),
+            disk: (None, Duration::ZERO),
             proposed: None,
             spared_at: None,
+            deletion: None,
             retry_at: Duration::ZERO,
         }
     }
 
     fn step(&mut self, now: Duration) -> mvcc::Result<()> {
         let node = self.node.clone();
-        let store = &node.state.store;
+        let (store, history) = (&node.state.store, &node.history);
         store.measure_live_size(&|| node.is_stopping())?;
+        // Measuring can take long, and no revision may appear older than it is.
+        self.ages.note(store.view().revision(), node.clock.now());
+        if now >= self.disk.1 {
+            let free = history.free_bytes.get().and_then(|measure| measure());
+            let own = node.store.backend().sizes()?.disk;
+            self.disk = (free.map(|free| free.saturating_add(own)), now + NEAR_INTERVAL);
+        }
+        let space = Space {
+            quota: node.quota.bytes().unwrap_or(u64::MAX),
+            disk: self.disk.0,
+            live: store.live_and_history_size().map_or(0, |(live, _)| live),
+        };
+        history.size_max.store(space.size_max(), Ordering::Relaxed);
+        let extended = space.extended_size_max();
+        history.extended_size_max.store(extended, Ordering::Relaxed);
         if !node.is_near_history_limit() || store.compaction_pending() {
             return Ok(());
         }
+        let limits = HistoryLimits::new(space.size_max(), space.live);
+        let is_full = store.sizes().in_use.saturating_sub(space.live) >= limits.soft;
         // The space that a compaction has freed would otherwise keep etcd's alerts firing.
         store.reset_allocated_size()?;
-        if node.leader().is_some() && !node.state.alarms().corrupt() {
+        if is_full && node.leader().is_some() && node.votes() && !node.state.alarms().corrupt() {
             self.compact(now)?;
         }
         Ok(())
     }
 
-    #[seeded_bug(CompactionBug::OnlyLeaderCompacts, history < limits.hard => true)]
     #[seeded_bug(CompactionBug::CompactsBesideEtcd, node.options.peers.has_etcd_members() => false)]
     fn compact(&mut self, now: Duration) -> mvcc::Result<()> {
-        let (node, store) = (&self.node, &self.node.state.store);
+        let node = self.node.clone();
+        let store = &node.state.store;
         // In this order, no other compaction can come between the sizes and the view unnoticed.
         let finished = store.finished_compact_revision();
         let (sizes, view) = (store.live_and_history_size(), store.view());
-        let (Some((live, history)), Some(quota), Ok(voter)) = (sizes, node.quota.bytes(), node.as_voter())
-        else {
-            return Ok(());
-        };
-        let (limits, compacted) = (HistoryLimits::new(quota, live), view.compacted());
+        let compacted = view.compacted();
         let is_awaited = |(target, at)| compacted < target && now < at + PROPOSAL_TIMEOUT;
-        let is_spared = |(at, allowance)| at == compacted && history < limits.hard.saturating_add(allowance);
-        let can_wait = (history < limits.hard && !node.leads()) || self.spared_at.is_some_and(is_spared);
-        if history < limits.soft
-            || can_wait
-            || compacted > finished
+        if compacted > finished
             || self.proposed.is_some_and(is_awaited)
             || node.options.peers.has_etcd_members()
         {
             return Ok(());
         }
-        let target = match limits.target(&view, history)? {
-            Target::Compact(target) => target,
-            Target::Spare { allowance } => {
-                self.spared_at = Some((compacted, allowance));
-                return Ok(());
-            }
+        node.history.ask_voters.notify_one();
+        let (Some((live, history)), Some(quota)) = (sizes, node.agreed_history_quota()) else {
+            return Ok(());
+        };
+        let disk = self.disk.0;
+        let space = Space { quota, disk, live }.for_compaction(node.state.alarms().no_space());
+        let (Some(target), Ok(voter)) = (self.target(space, &view, history)?, node.as_voter()) else {
+            return Ok(());
         };
         if store.view().compacted() > compacted {
             return Ok(());
         }
         self.proposed = Some((target, node.clock.now()));
         node.metrics.compactions_when_full.inc();
+        let limit = match space.size_max() < space.quota {
+            true => "leave space on the disk",
+            false => "stay within the quota",
+        };
         tracing::warn!(
             "compact-revision" = target.0,
             "kept-revisions" = view.revision().0 - target.0,
             "history-bytes" = history,
             "live-bytes" = live,
-            "quota-size-bytes" = quota,
-            "compacting the oldest history to stay within the quota"
+            "limit-bytes" = space.size_max(),
+            "compacting the oldest history to {limit}"
         );
         node.events.record(MemberEvent::CompactingForQuota);
         let request = Request::Compaction(CompactionRequest {
@@ -107,11 +131,39 @@ impl CompactWhenFull {
         }
         Ok(())
     }
+
+    /// Returns the revision to compact to, if it is time for that.
+    #[seeded_bug(CompactionBug::OnlyLeaderCompacts, history < limits.hard => true)]
+    fn target(&mut self, space: Space, view: &View, history: u64) -> mvcc::Result<Option<Revision>> {
+        let compacted = view.compacted();
+        let is_recent = |deletion: Revision| deletion > compacted && self.ages.is_recent(deletion);
+        let is_extended = self.deletion.is_some_and(is_recent);
+        let limits = match is_extended {
+            true => HistoryLimits::new(space.extended_size_max(), space.live),
+            false => HistoryLimits::new(space.size_max(), space.live),
+        };
+        let is_spared = |(at, allowance)| at == compacted && history < limits.hard.saturating_add(allowance);
+        let can_wait = (history < limits.hard && !self.node.leads()) || self.spared_at.is_some_and(is_spared);
+        if history < limits.soft || can_wait {
+            return Ok(None);
+        }
+        Ok(match limits.target(view, history)? {
+            Target::Compact { deletion, .. } if !is_extended && deletion.is_some_and(is_recent) => {
+                self.deletion = deletion;
+                return self.target(space, view, history);
+            }
+            Target::Compact { revision, .. } => Some(revision),
+            Target::Spare { allowance } => {
+                self.spared_at = Some((compacted, allowance));
+                None
+            }
+        })
+    }
 }
 
 impl Job for CompactWhenFull {
     fn turn(&mut self, now: Duration) -> Duration {
-        if !self.node.quota.compacts_when_full() {
+        if !self.node.history.is_enabled() {
             return NEVER;
         }
         if now >= self.retry_at

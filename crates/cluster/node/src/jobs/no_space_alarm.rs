@@ -5,6 +5,7 @@ use super::job::{Job, NEVER};
 use super::space_warning::advice;
 use crate::GuestBug;
 use crate::error::fault;
+use crate::space::history_limit::available_below;
 use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::pb::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
@@ -42,11 +43,6 @@ impl FreeSpace {
         }
         now.saturating_sub(*self.since.get_or_insert(now)) >= delay
     }
-}
-
-/// Returns the size in use up to which space counts as available. The gap to the quota keeps the alarm from flapping.
-fn available_below(quota: u64) -> u64 {
-    quota - quota / 10
 }
 
 impl NoSpaceAlarm {
@@ -111,7 +107,8 @@ impl NoSpaceAlarm {
         if node.options.peers.has_etcd_members() {
             return;
         }
-        let revision = match node.compactor.next_target(&node.state.store, quota) {
+        let is_stopping = || node.is_stopping();
+        let revision = match node.compactor.next_target(&node.state.store, quota, &is_stopping) {
             Ok(Some(revision)) if node.leader().is_some() => revision.0,
             Ok(_) => return,
             Err(error) => {

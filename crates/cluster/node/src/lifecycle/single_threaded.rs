@@ -49,9 +49,10 @@ impl SingleThreadedNode {
             .set_deadline(std::time::Duration::ZERO);
     }
 
-    /// Runs one turn of each background job that is due, then checks the invariants of the watch hub and the lessor.
-    pub fn run_background_jobs(&mut self) {
-        for job in &mut self.jobs {
+    /// Runs one turn of each background job that is due, apart from a `stalled` one. Then checks the invariants of the
+    /// watch hub and the lessor.
+    pub fn run_background_jobs(&mut self, stalled: Option<&str>) {
+        for job in self.jobs.iter_mut().filter(|job| Some(job.name) != stalled) {
             if self.node.is_stopping() {
                 return;
             }

@@ -224,7 +224,7 @@ impl Collector for NodeCollector {
             self.seconds_until_full.set(seconds);
             all.extend(self.seconds_until_full.collect());
         }
-        if let Some((live, _)) = node.state.store.live_and_history_size() {
+        if let Some(live) = node.live_size() {
             self.live_size.set(live as i64);
             all.extend(self.live_size.collect());
         }

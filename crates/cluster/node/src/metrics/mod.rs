@@ -112,4 +112,9 @@ impl Metrics {
         self.leases_granted.inc_by(work.leases_granted);
         self.leases_revoked.inc_by(work.leases_revoked);
     }
+
+    /// Returns the puts and deletes since the start, including those in transactions.
+    pub(crate) fn versions_written(&self) -> u64 {
+        self.puts.get() + self.deletes.get()
+    }
 }

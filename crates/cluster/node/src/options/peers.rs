@@ -98,6 +98,12 @@ pub trait Peers: Send + Sync + 'static {
         Box::pin(std::future::ready(None))
     }
 
+    /// Returns a member's [`Handle::history_quota`](crate::Handle::history_quota). `None` also if it does not report one.
+    fn history_quota(&self, member: MemberId) -> BoxFuture<Option<u64>> {
+        let _ = member;
+        Box::pin(std::future::ready(None))
+    }
+
     /// Returns the hash of a member's keys up to a revision, for corruption checks. A member that fails to respond is
     /// not compared.
     fn hash_kv(

@@ -1,29 +1,53 @@
 //! The setting `compact-when-full`: the history gets the part of the quota that the live keys leave free.
 //!
-//! Two rules work together. A voter discards the oldest history before the quota is reached (`jobs/compact_when_full.rs`).
-//! That takes time, and a burst of writes can be faster. So only the live keys count against the quota, and the history may
-//! exceed it for a moment. Both are local decisions: the log only gets an ordinary compaction.
+//! A voter discards the oldest history before the quota is reached (`jobs/compact_when_full.rs`). That can't be taken back,
+//! so a majority of the voters must have the setting and a full store too, and it must make room for writes. The disk of any
+//! voter limits the history as well, because no setting could give it more space. The log only gets an ordinary compaction.
+//!
+//! Only the live keys count against the quota, and the history may exceed it for a while: a recent deletion gets extra space,
+//! and a burst of writes can be faster than the compaction. Beyond that extra space, the writes wait (`space/purge.rs`).
 
 use super::CompactionBug;
 use crate::Handle;
 use crate::state::shared::Shared;
-use model::Revision;
+use model::{EventKind, MemberId, Revision};
 use mvcc::{Read, Sizes, View};
 use seeded_bugs::seeded_bug;
+use std::collections::VecDeque;
 use std::ops::ControlFlow;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-/// The history may exceed the quota by half, or by this much if that is more. Beyond it, the alarm protects the disk.
-const OVERSHOOT_BYTES_MIN: u64 = 512 << 20;
+/// Time for which a deletion can be undone, even if the store is full.
+const UNDO_TIME: Duration = Duration::from_secs(600);
+
+/// History of this size is kept on any disk. Discarding it would free less than a segment of the log.
+const DISK_HISTORY_BYTES_MIN: u64 = 16 << 20;
 
 /// What a tombstone counts besides its key, at most.
 const TOMBSTONE_BYTES: u64 = 64;
 
+/// Returns by how much the history may exceed the quota. Beyond it, the alarm protects the disk.
+fn overshoot(quota: u64) -> u64 {
+    (quota / 2).max(512 << 20)
+}
+
+/// Returns the size in use up to which space counts as available. The gap to the quota keeps the alarm from flapping.
+pub(crate) fn available_below(quota: u64) -> u64 {
+    quota - quota / 10
+}
+
 impl Handle {
     /// Lets this member discard the oldest history when its store is nearly full, while it votes. Only live keys then raise
-    /// its NOSPACE alarm.
-    pub fn compact_when_full(&self) {
-        self.node.quota.set_compacts_when_full();
+    /// its NOSPACE alarm. `free_bytes` measures the disk of the store, and may block.
+    pub fn compact_when_full(&self, free_bytes: impl Fn() -> Option<u64> + Send + Sync + 'static) {
+        self.node.history.free_bytes.get_or_init(|| Box::new(free_bytes));
         self.node.wakeups.compact_when_full.wake();
+    }
+
+    /// Returns the quota for which this member would discard history. `None` without [`Handle::compact_when_full`].
+    pub fn history_quota(&self) -> Option<u64> {
+        self.node.history_quota()
     }
 
     /// Returns the size of the store without its history. `None` without [`Handle::compact_when_full`], until the keys
@@ -32,23 +56,44 @@ impl Handle {
         if self.node.options.peers.has_etcd_members() {
             return None;
         }
-        Some(self.node.state.store.live_and_history_size()?.0)
+        self.node.live_size()
     }
 }
 
 impl Shared {
+    pub(crate) fn live_size(&self) -> Option<u64> {
+        let (live, _) = self.state.store.live_and_history_size()?;
+        self.history.is_enabled().then_some(live)
+    }
+
+    pub(crate) fn history_quota(&self) -> Option<u64> {
+        let quota = self.quota.bytes().unwrap_or(u64::MAX);
+        self.history.is_enabled().then_some(quota)
+    }
+
+    /// Returns the quota for which this member and a majority of the voters would discard history.
+    pub(crate) fn agreed_history_quota(&self) -> Option<u64> {
+        let (own, others) = (self.history_quota()?, self.other_voters());
+        self.history.voters.lock().agreed(own, &others, self.clock.now())
+    }
+
+    pub(crate) fn other_voters(&self) -> Vec<MemberId> {
+        let cluster = self.state.cluster();
+        let voters = cluster.voters().map(|voter| voter.id);
+        voters.filter(|voter| *voter != self.member).collect()
+    }
+
     /// Returns the sizes that are compared with the quota.
     #[seeded_bug(CompactionBug::HistoryCounts, return self.state.store.sizes())]
     #[seeded_bug(CompactionBug::LiveKeysUnlimited, store.live_and_history_size() => None::<(u64, u64)>)]
     pub(crate) fn counted_sizes(&self, quota: u64) -> Sizes {
         let store = &self.state.store;
-        if !self.quota.compacts_when_full() {
+        if !self.history.is_enabled() {
             return store.sizes();
         }
         // A member that is still measuring must not stop the cluster on a guess.
         let live = store.live_and_history_size().map_or(0, |(live, _)| live);
-        let overshoot = (quota / 2).max(OVERSHOOT_BYTES_MIN);
-        let size = live.max(store.sizes().in_use.saturating_sub(overshoot));
+        let size = live.max(store.sizes().in_use.saturating_sub(overshoot(quota)));
         Sizes {
             allocated: size,
             in_use: size,
@@ -63,8 +108,77 @@ impl Shared {
 
     /// Returns whether the store is so large that `compact-when-full` may have work to do.
     pub(crate) fn is_near_history_limit(&self) -> bool {
-        let is_near = |quota: u64| self.state.store.sizes().allocated >= quota - quota / 10;
-        self.quota.compacts_when_full() && self.quota.bytes().is_some_and(is_near)
+        let size_max = self.history.size_max.load(Ordering::Relaxed);
+        size_max < u64::MAX && self.state.store.sizes().allocated >= available_below(size_max)
+    }
+}
+
+/// What limits the size of a store.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Space {
+    pub(crate) quota: u64,
+    /// The bytes that the store takes or could take on its disk. Unlike the free space, this doesn't depend on how soon the
+    /// engine removes compacted rows.
+    pub(crate) disk: Option<u64>,
+    pub(crate) live: u64,
+}
+
+impl Space {
+    /// Leaves out a quota that the live keys fill by themselves, because no compaction would let a write through.
+    #[seeded_bug(CompactionBug::CompactsInVain, return self)]
+    pub(crate) fn for_compaction(self, has_alarm: bool) -> Space {
+        let is_in_vain = self.live >= self.quota || (has_alarm && self.live > available_below(self.quota));
+        Space {
+            quota: if is_in_vain { u64::MAX } else { self.quota },
+            ..self
+        }
+    }
+
+    /// The history gets a quarter of the disk that the live keys leave, because rewrites, snapshots and the log need the rest.
+    pub(crate) fn size_max(self) -> u64 {
+        self.quota.min(self.size_on_disk(4))
+    }
+
+    /// Returns the limit while a recent deletion is kept. Half of the overshoot remains for bursts.
+    pub(crate) fn extended_size_max(self) -> u64 {
+        let extra = self.quota.min(overshoot(self.quota) / 2);
+        self.quota.saturating_add(extra).min(self.size_on_disk(3))
+    }
+
+    #[seeded_bug(CompactionBug::DiskIgnored, return u64::MAX)]
+    fn size_on_disk(self, divisor: u64) -> u64 {
+        let share = |disk: u64| disk.saturating_sub(self.live) / divisor;
+        let history = self.disk.map_or(u64::MAX, share);
+        let history_min = DISK_HISTORY_BYTES_MIN.min(self.quota / 8);
+        self.live.saturating_add(history.max(history_min))
+    }
+}
+
+/// The revisions that this member had during the last [`UNDO_TIME`], and the one before. After a start, all are recent.
+#[derive(Default)]
+pub(crate) struct Ages {
+    samples: VecDeque<(Revision, Duration)>,
+    old: Revision,
+}
+
+impl Ages {
+    pub(crate) fn note(&mut self, revision: Revision, now: Duration) {
+        if self
+            .samples
+            .back()
+            .is_none_or(|(_, at)| now >= *at + UNDO_TIME / 100)
+        {
+            self.samples.push_back((revision, now));
+        }
+        while let Some((old, _)) = self.samples.pop_front_if(|(_, at)| now >= *at + UNDO_TIME) {
+            self.old = old;
+        }
+    }
+
+    #[seeded_bug(CompactionBug::DeletionNotKept, return false)]
+    #[seeded_bug(CompactionBug::DeletionKeptForever, return true)]
+    pub(crate) fn is_recent(&self, revision: Revision) -> bool {
+        revision > self.old
     }
 }
 
@@ -75,7 +189,7 @@ pub(crate) struct HistoryLimits {
     pub(crate) kept: u64,
     /// The leader compacts.
     pub(crate) soft: u64,
-    /// Every voter compacts, because the leader may have other settings. Even a very large revision is discarded.
+    /// Every voter compacts, because the leader may have other settings or another disk. Even a very large revision is discarded.
     pub(crate) hard: u64,
 }
 
@@ -99,15 +213,18 @@ impl HistoryLimits {
         let excess = history.saturating_sub(self.kept);
         let first = Revision(view.compacted().0.max(0) + 1);
         let (mut last, mut freed, mut tombstones) = (first, 0, 0);
-        // The revision before `last`, and what a compaction to it frees.
-        let mut before = None;
-        view.visit_history_by_revision(&mut |revision, key, bytes| {
+        // The revision before `last`, what a compaction to it frees, and the newest deletion up to it.
+        let (mut before, mut deletion) = (None, None);
+        view.visit_history_by_revision(&mut |revision, kind, key, bytes| {
             if revision > last && freed > excess {
                 return ControlFlow::Break(());
             }
             if revision > last {
-                before = (freed > 0).then_some((last, freed));
+                before = (freed > 0).then_some((last, freed, deletion));
                 (last, tombstones) = (revision, 0);
+            }
+            if kind == EventKind::Delete {
+                deletion = Some(revision);
             }
             freed += bytes;
             tombstones += key.len() as u64 + TOMBSTONE_BYTES;
@@ -116,22 +233,25 @@ impl HistoryLimits {
         // One revision can hold most of the history, such as the deletion of a prefix that someone wants to undo. Its own
         // tombstones must not push it out, as long as they leave the store clear of the alarm.
         let allowance = tombstones.min(self.hard / 5 * 2);
-        let left = history.saturating_sub(before.map_or(0, |(_, freed)| freed));
+        let left = history.saturating_sub(before.map_or(0, |(_, freed, _)| freed));
         let target = match left < self.hard.saturating_add(allowance) {
-            true => before.map(|(revision, _)| revision),
-            false => Some(last).filter(|last| *last <= view.revision()),
+            true => before.map(|(revision, _, deletion)| (revision, deletion)),
+            false => (last <= view.revision()).then_some((last, deletion)),
         };
-        Ok(target.map_or(Target::Spare { allowance }, Target::Compact))
+        let compact = |(revision, deletion)| Target::Compact { revision, deletion };
+        Ok(target.map_or(Target::Spare { allowance }, compact))
     }
 }
 
 /// What to do about a history that is too large.
 pub(crate) enum Target {
-    Compact(Revision),
-    /// The next revision is kept until the history exceeds the hard limit by this much.
-    Spare {
-        allowance: u64,
+    Compact {
+        revision: Revision,
+        /// The newest deletion that can't be undone afterwards.
+        deletion: Option<Revision>,
     },
+    /// The next revision is kept until the history exceeds the hard limit by this much.
+    Spare { allowance: u64 },
 }
 
 #[cfg(test)]
@@ -158,6 +278,24 @@ mod tests {
         assert!(HistoryLimits::new(u64::MAX, 7).hard < u64::MAX);
     }
 
+    #[test]
+    fn the_disk_limits_the_history_but_never_the_live_keys() {
+        const MIB: u64 = 1 << 20;
+        let limits = |quota: u64, disk: Option<u64>, live: u64| {
+            let space = Space {
+                quota: quota.saturating_mul(MIB),
+                disk: disk.map(|disk| disk * MIB),
+                live: live * MIB,
+            };
+            [space.size_max(), space.extended_size_max()].map(|bytes| bytes / MIB)
+        };
+        assert_eq!(limits(2048, None, 0), [2048, 2560]);
+        assert_eq!(limits(16, Some(100_000), 0), [16, 32]);
+        assert_eq!(limits(2048, Some(1300), 100), [400, 500]);
+        assert_eq!(limits(u64::MAX, Some(1300), 100), [400, 500]);
+        assert_eq!(limits(2048, Some(90), 100), [116, 116]);
+    }
+
     fn open() -> (Store, Writer) {
         let opened = Store::open(Arc::new(MemoryBackend::new()), mvcc::Options::default()).unwrap();
         opened.0.measure_live_size(&|| false).unwrap();
@@ -177,7 +315,7 @@ mod tests {
             let (live, history) = store.live_and_history_size().unwrap();
             let limits = HistoryLimits::new(QUOTA, live);
             let target = limits.target(&store.view(), history).unwrap();
-            let (Target::Compact(target), true) = (target, history >= limits.soft) else {
+            let (Target::Compact { revision: target, .. }, true) = (target, history >= limits.soft) else {
                 return store.sizes().in_use;
             };
             writer.compact(target).unwrap();

@@ -3,7 +3,9 @@
 pub(crate) mod enforcement;
 pub(crate) mod growth;
 pub(crate) mod history_limit;
+pub(crate) mod history_state;
 pub(crate) mod log_retention;
+pub(crate) mod purge;
 pub(crate) mod quotas;
 pub(crate) mod recovery;
 pub(crate) mod store_quota;
@@ -29,6 +31,8 @@ seeded_bugs::declare! {
         CompactsTooMuch,
         /// A full store waits for the API server's next turn, although it has its key.
         IgnoresCompactorKey,
+        /// A store loses its history although its live keys fill it.
+        CompactsLiveStore,
     }
 }
 
@@ -44,6 +48,18 @@ seeded_bugs::declare! {
         DiscardsTooMuch,
         /// A full store waits for a leader that has a larger quota.
         OnlyLeaderCompacts,
+        /// One voter with a small quota discards the history of all.
+        OneVoterDecides,
+        /// A store loses its history although its live keys fill it.
+        CompactsInVain,
+        /// A deletion from a full store is final at once.
+        DeletionNotKept,
+        /// A deletion keeps its extra space for good.
+        DeletionKeptForever,
+        /// The history fills a disk that is smaller than the quota.
+        DiskIgnored,
+        /// Writes go on at full speed while the compaction falls behind.
+        WritesOutrunCompaction,
         /// A member discards the history of an etcd cluster.
         CompactsBesideEtcd,
         /// A restart makes the history young again.

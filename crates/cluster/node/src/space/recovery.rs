@@ -6,6 +6,7 @@
 //! anyway.
 
 use super::SpaceBug;
+use super::history_limit::available_below;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::{Request, Revision};
 use mvcc::{Read, Store};
@@ -43,11 +44,17 @@ impl Compactor {
     /// Returns the revision to compact while the NOSPACE alarm is active, if any.
     ///
     /// Each step removes the older half of the revisions, so that watchers and paged lists keep as many as possible. The
-    /// steps end when a quarter of the quota is free.
+    /// steps end when a quarter of the quota is free. There are none if the live keys alone would keep the alarm active.
     #[seeded_bug(SpaceBug::CompactsTooMuch, store.compaction_pending() => false)]
     #[seeded_bug(SpaceBug::IgnoresCompactorKey, has_key => false)]
     #[seeded_bug(SpaceBug::CompactsUnasked, self.announced.load(..) => true)]
-    pub fn next_target(&self, store: &Store, quota: u64) -> mvcc::Result<Option<Revision>> {
+    #[seeded_bug(SpaceBug::CompactsLiveStore, live > available_below(quota) => false)]
+    pub fn next_target(
+        &self,
+        store: &Store,
+        quota: u64,
+        is_stopping: &dyn Fn() -> bool,
+    ) -> mvcc::Result<Option<Revision>> {
         // The size is final only after the last compaction has ended. The view is older than this check, so that no
         // further compaction can be in it.
         let view = store.view();
@@ -56,6 +63,11 @@ impl Compactor {
         }
         let has_key = view.get(COMPACTOR_KEY)?.is_some();
         if !(has_key || self.announced.load(Ordering::Relaxed)) {
+            return Ok(None);
+        }
+        store.measure_live_size(is_stopping)?;
+        let is_in_vain = |(live, _): (u64, u64)| live > available_below(quota);
+        if store.live_and_history_size().is_none_or(is_in_vain) {
             return Ok(None);
         }
         let (compacted, current) = (view.compacted().0.max(0), view.revision().0);

@@ -8,7 +8,6 @@ pub(crate) struct StoreQuota {
     bytes: AtomicU64,
     /// Whether the value stands for that of the voters. It may then be outdated.
     is_inherited: AtomicBool,
-    compacts_when_full: AtomicBool,
 }
 
 impl StoreQuota {
@@ -16,7 +15,6 @@ impl StoreQuota {
         StoreQuota {
             bytes: AtomicU64::new(bytes.unwrap_or(UNLIMITED)),
             is_inherited: AtomicBool::new(false),
-            compacts_when_full: AtomicBool::new(false),
         }
     }
 
@@ -27,14 +25,6 @@ impl StoreQuota {
     pub fn inherit(&self, bytes: Option<u64>) {
         self.is_inherited.store(true, Ordering::Relaxed);
         self.bytes.store(bytes.unwrap_or(UNLIMITED), Ordering::Relaxed);
-    }
-
-    pub fn set_compacts_when_full(&self) {
-        self.compacts_when_full.store(true, Ordering::Relaxed);
-    }
-
-    pub fn compacts_when_full(&self) -> bool {
-        self.compacts_when_full.load(Ordering::Relaxed)
     }
 
     pub fn is_inherited(&self) -> bool {

@@ -16,6 +16,7 @@ use crate::options::environment::Clock;
 use crate::requests::pending::{AppliedIndexWaiters, PendingRequests};
 use crate::requests::stats::ApplyTimes;
 use crate::requests::traces::EntryTraces;
+use crate::space::history_state::HistoryState;
 use crate::space::log_retention::MeasureDisk;
 use crate::space::quotas::{QuotaUsage, StoreSpace};
 use crate::space::recovery::Compactor;
@@ -63,6 +64,9 @@ pub(crate) struct Shared {
     /// Set if the log is retained for followers that return.
     pub log_disk: OnceLock<MeasureDisk>,
     pub quota: StoreQuota,
+    pub history: HistoryState,
+    /// When the removal of compacted history began. Locked during each of its steps.
+    pub purge_began: parking_lot::Mutex<Option<Duration>>,
     pub quota_usage: QuotaUsage,
     pub compactor: Compactor,
     /// Estimated seconds until the store reaches its quota; negative if unknown.
@@ -139,6 +143,8 @@ impl Shared {
             fitness: parking_lot::Mutex::default(),
             log_disk: OnceLock::new(),
             quota: StoreQuota::new(options.quota_bytes),
+            history: HistoryState::default(),
+            purge_began: parking_lot::Mutex::default(),
             quota_usage: QuotaUsage::default(),
             compactor: Compactor::default(),
             seconds_until_full: AtomicI64::new(-1),
@@ -229,7 +235,7 @@ impl Shared {
     pub fn store_space(&self) -> StoreSpace {
         StoreSpace {
             // History that is discarded in time cannot fill the store, so it needs no limit for each tenant.
-            quota: self.quota.bytes().filter(|_| !self.quota.compacts_when_full()),
+            quota: self.quota.bytes().filter(|_| !self.history.is_enabled()),
             in_use: self.state.store.sizes().in_use,
         }
     }

@@ -8,6 +8,7 @@ mod removal;
 mod store_format;
 mod traces;
 mod versions;
+mod voter_quotas;
 
 use crate::lifecycle::lost_writes;
 use crate::state::inner::NodeInner;
@@ -22,6 +23,7 @@ pub(crate) fn spawn_all(node: &Arc<NodeInner>) {
     tokio::spawn(store_format::upgrade(node.clone()));
     tokio::spawn(store_format::ask_receivers(node.clone()));
     tokio::spawn(crate::space::enforcement::monitor(node.shared.clone()));
+    tokio::spawn(voter_quotas::run(node.shared.clone()));
     tokio::spawn(crate::leases::checkpoints::run(node.clone()));
     tokio::spawn(crate::handle::pending_voters::run(node.clone()));
     tokio::spawn(member_lists::run(node.clone()));

@@ -215,6 +215,14 @@ impl Peers {
         .await
     }
 
+    /// Queries a member for the quota for which it would discard history, over a separate connection.
+    pub async fn history_quota_of(&self, id: MemberId) -> Result<Option<u64>, Error> {
+        self.try_urls(id, |connector, url| async move {
+            http::history_quota_of(connector, &url).await
+        })
+        .await
+    }
+
     /// Sends an HTTP request to one URL of a member after the other. Returns the first response, or the last error.
     async fn try_urls<'a, T, F: Future<Output = Result<T, Error>>>(
         &'a self,

@@ -107,6 +107,11 @@ pub trait Requests: Send + Sync + 'static {
         None
     }
 
+    /// Returns the quota for which this member would discard history, if it has `compact-when-full`.
+    fn history_quota(&self) -> Option<u64> {
+        None
+    }
+
     /// Returns the newest format of the store that this member can read.
     fn store_format(&self) -> u8 {
         STORE_FORMAT_WITHOUT_PATH

@@ -24,6 +24,7 @@ use url::Url;
 const CLUSTER_ID: &str = "x-etcd-cluster-id";
 
 pub(crate) const CAPABILITIES_PATH: &str = "/quorate/capabilities";
+pub(crate) const HISTORY_QUOTA_PATH: &str = "/quorate/history-quota";
 pub(crate) const STORE_ENGINE_PATH: &str = "/quorate/store-engine";
 pub(crate) const STORE_FORMAT_PATH: &str = "/quorate/store-format";
 
@@ -79,6 +80,11 @@ pub async fn store_engine_of(connector: &dyn Connector, url: &str) -> Result<Opt
         Err(error) if is_not_found(&error) => Ok(None),
         response => Ok(response?.1),
     }
+}
+
+/// Fetches the quota for which the member at a peer URL would discard history.
+pub(crate) async fn history_quota_of(connector: &dyn Connector, url: &str) -> Result<Option<u64>, Error> {
+    Ok(call(connector, url, HISTORY_QUOTA_PATH, None).await?.1)
 }
 
 /// Encodes members in etcd's JSON, as in the response to `GET /members`.
@@ -146,6 +152,7 @@ pub(crate) fn respond(
             response
         }
         CAPABILITIES_PATH => json(&requests.capabilities()),
+        HISTORY_QUOTA_PATH => json(&requests.history_quota()),
         STORE_ENGINE_PATH => json(&requests.store_engine()),
         STORE_FORMAT_PATH => json(&requests.store_format()),
         "/version" => json(&requests.versions()),

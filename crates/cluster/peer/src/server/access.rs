@@ -3,7 +3,9 @@
 use super::service::Service;
 use crate::ConnectionHandle;
 use crate::http::foundings::{self, caller_of};
-use crate::http::{CAPABILITIES_PATH, STORE_ENGINE_PATH, STORE_FORMAT_PATH, join, keys, text};
+use crate::http::{
+    CAPABILITIES_PATH, HISTORY_QUOTA_PATH, STORE_ENGINE_PATH, STORE_FORMAT_PATH, join, keys, text,
+};
 use crate::identity::{CLUSTER_MISMATCH, REMOVED, TO};
 use crate::proof::wire::{self, Standing, UNPROVEN};
 use crate::snapshot::fetch;
@@ -25,7 +27,7 @@ pub(super) enum Access {
 }
 
 /// The HTTP paths that need no proof.
-const EXCEPTIONS: [(&str, Access); 11] = [
+const EXCEPTIONS: [(&str, Access); 12] = [
     (wire::PATH, Access::Anyone),
     ("/version", Access::Anyone),
     ("/members", Access::Anyone),
@@ -33,6 +35,7 @@ const EXCEPTIONS: [(&str, Access); 11] = [
     ("/downgrade/enabled", Access::Anyone),
     ("/raft/probing", Access::Anyone),
     (CAPABILITIES_PATH, Access::Anyone),
+    (HISTORY_QUOTA_PATH, Access::Anyone),
     (STORE_ENGINE_PATH, Access::Anyone),
     (STORE_FORMAT_PATH, Access::Anyone),
     (foundings::PATH, Access::ByHandler),

@@ -12,14 +12,14 @@ impl View {
     /// Calls `visit` with the key and the accounted size of each replaced version and each deletion that compaction has
     /// not removed. Reads only the changes since the last compaction.
     pub fn visit_history_sizes(&self, visit: &mut dyn FnMut(&[u8], u64) -> ControlFlow<()>) -> Result<()> {
-        self.visit_history_by_revision(&mut |_, key, bytes| visit(key, bytes))
+        self.visit_history_by_revision(&mut |_, _, key, bytes| visit(key, bytes))
     }
 
-    /// Like [`View::visit_history_sizes`], but also passes the revision of each change. These come in order. A compaction
-    /// to that revision frees a replaced version, and a later one frees a deletion.
+    /// Like [`View::visit_history_sizes`], but also passes the revision and the kind of each change, in order. A
+    /// compaction to that revision frees a replaced version, and a later one frees a deletion.
     pub fn visit_history_by_revision(
         &self,
-        visit: &mut impl FnMut(Revision, &[u8], u64) -> ControlFlow<()>,
+        visit: &mut impl FnMut(Revision, EventKind, &[u8], u64) -> ControlFlow<()>,
     ) -> Result<()> {
         let progress = CompactionProgress::load(&*self.snapshot)?;
         let main = Revision(progress.finished.0.max(0));
@@ -34,7 +34,7 @@ impl View {
             let is_deletion = row.kind == EventKind::Delete && !progress.has_removed_delete(at);
             let deletion = is_deletion.then_some(row.kv.len() as u64);
             let bytes = replaced.into_iter().chain(deletion).map(Sizes::of_version).sum();
-            if visit(at.main, Fields::parse(row.kv)?.key, bytes).is_break() {
+            if visit(at.main, row.kind, Fields::parse(row.kv)?.key, bytes).is_break() {
                 break;
             }
         }

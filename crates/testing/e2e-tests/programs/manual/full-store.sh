@@ -13,7 +13,6 @@ poll 'quoratectl top'
 printed 'store is full'
 run 'quoratectl du'
 printed shop/cache/
-run 'quoratectl export'
 run 'quoratectl del'
 run revision=
 run 'quoratectl alarm disarm'

@@ -97,6 +97,13 @@ impl Disk {
         }
     }
 
+    pub(crate) fn free_bytes_of_store(&self) -> u64 {
+        match self.state.faults.lock().is_nearly_full {
+            true => 0,
+            false => 100 << 30,
+        }
+    }
+
     /// Registers a callback for every operation that changes something.
     pub fn observe(&self, observer: Observer) {
         *self.state.observer.lock() = Some(observer);

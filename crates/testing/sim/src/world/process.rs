@@ -151,7 +151,8 @@ impl NodeSetup {
         let (node, parts) = started?;
         node.raft().set_one_round_trip(!config.is_older(self.host));
         if config.plot == Plot::Scenario(Scenario::FullStore) {
-            node.compact_when_full();
+            let disk = self.disk.clone();
+            node.compact_when_full(move || Some(disk.free_bytes_of_store()));
         }
         if config.retains_log {
             let disk = self.disk.clone();
@@ -189,7 +190,7 @@ impl Process {
         self.transport.now.store(now, Ordering::Relaxed);
         let ahead = Duration::from_nanos(local.saturating_sub(self.runtime_at));
         self.runtime_at = local;
-        let parts = &mut self.parts;
+        let (parts, stalled) = (&mut self.parts, self.transport.stalled_job());
         let mut frozen = false;
         self.runtime.block_on(async {
             if !ahead.is_zero() {
@@ -198,7 +199,7 @@ impl Process {
             tokio::task::yield_now().await;
             for _ in 0..ROUNDS_MAX {
                 let had_mail = parts.engine.has_events();
-                parts.run_background_jobs();
+                parts.run_background_jobs(stalled);
                 if freeze && !had_mail && parts.engine.has_events() {
                     frozen = true;
                     return;

@@ -104,6 +104,8 @@ pub enum PeerRequest {
     HashKv(Revision),
     /// Returns the capabilities.
     Capabilities,
+    /// Returns the quota for which the member discards history.
+    HistoryQuota,
 }
 
 /// Responses between members.
@@ -123,6 +125,8 @@ pub enum PeerResponse {
     HashKv(pb::HashKvResponse),
     /// Their names.
     Capabilities(Vec<String>),
+    /// The quota, with `compact-when-full`.
+    HistoryQuota(Option<u64>),
 }
 
 /// Version of all simulated members.
@@ -141,6 +145,7 @@ pub async fn serve_peer(node: &Handle, request: PeerRequest) -> Result<PeerRespo
         }
         PeerRequest::Version => PeerResponse::Version(VERSION.to_owned()),
         PeerRequest::Capabilities => PeerResponse::Capabilities(node.capabilities()),
+        PeerRequest::HistoryQuota => PeerResponse::HistoryQuota(node.history_quota()),
         PeerRequest::HashKv(revision) => PeerResponse::HashKv(node.hash_kv_unchecked(revision).await?),
     })
 }
@@ -157,6 +162,8 @@ pub struct Outbox {
     pub(crate) asks_capabilities: Arc<AtomicBool>,
     /// Members take some of the others for etcd.
     pub(crate) has_etcd: Arc<AtomicBool>,
+    /// The job that removes compacted history gets no turn.
+    pub(crate) stalls_compaction: Arc<AtomicBool>,
 }
 
 impl Outbox {
@@ -200,6 +207,11 @@ pub struct PendingRequests {
 }
 
 impl SimTransport {
+    pub(crate) fn stalled_job(&self) -> Option<&'static str> {
+        let is_stalled = self.outbox.stalls_compaction.load(Ordering::Relaxed);
+        is_stalled.then_some("compaction")
+    }
+
     /// Creates the transport of a member that has just started.
     pub fn new(host: usize, outbox: Outbox, incarnation: u64) -> Arc<SimTransport> {
         let pending = PendingRequests {
@@ -318,6 +330,16 @@ impl Peers for SimTransport {
         Box::pin(async move {
             match response?.await {
                 Ok(PeerResponse::Capabilities(names)) => Some(names),
+                _ => None,
+            }
+        })
+    }
+
+    fn history_quota(&self, member: MemberId) -> BoxFuture<Option<u64>> {
+        let response = self.request(member, PeerRequest::HistoryQuota);
+        Box::pin(async move {
+            match response.await {
+                Ok(PeerResponse::HistoryQuota(quota)) => quota,
                 _ => None,
             }
         })

@@ -308,24 +308,34 @@ fn a_full_store_recovers(rng: &mut StdRng) -> Outcome {
     if announces {
         compactor.announce();
     }
+    let is_full_of_keys = rng.random_bool(0.25);
+    while is_full_of_keys && member.store.sizes().in_use < STORE_BYTES / 100 * 92 {
+        member.write(
+            format!("/nodes/{}", member.store.view().revision()).into(),
+            Some(2000),
+        );
+    }
     while member.store.sizes().in_use < STORE_BYTES {
         member.write(format!("/pods/{}", rng.random_range(0..5)).into(), Some(2000));
     }
     for _ in 0..100 {
-        if let Some(target) = compactor.next_target(&member.store, STORE_BYTES).unwrap() {
+        if let Some(target) = compactor
+            .next_target(&member.store, STORE_BYTES, &|| false)
+            .unwrap()
+        {
             member.compact(target);
         }
         member.store.compaction_step(rng.random_range(1..10)).unwrap();
     }
     let (view, in_use) = (member.store.view(), member.store.sizes().in_use);
-    if has_key || announces {
+    if (has_key || announces) && !is_full_of_keys {
         ensure!(in_use < STORE_BYTES / 10 * 9, "the store is still full");
         ensure!(
             in_use > STORE_BYTES / 3,
             "too much was compacted: {in_use} bytes are left"
         );
     } else {
-        ensure!(view.compacted().0 < 0, "history was removed unasked");
+        ensure!(view.compacted().0 < 0, "history was removed unasked or in vain");
     }
     Ok(())
 }

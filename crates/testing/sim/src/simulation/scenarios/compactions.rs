@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering;
 const VALUE_BYTES: u64 = 2000;
 /// Writes whose values alone fill the quota.
 const FULL: u64 = Scenario::QUOTA / VALUE_BYTES;
+const VOTERS: usize = 3;
 const DAY_MILLIS: i64 = 24 * 3600 * 1000;
 
 impl Simulation {
@@ -64,8 +65,7 @@ impl Simulation {
 
     /// Checks that the history fills most of the quota, and no more.
     fn expect_full_history(&self) -> Check {
-        let model = &self.shared().checker.kv_model;
-        match (model.revision - model.compacted) as u64 {
+        match self.kept_revisions() {
             kept if (FULL * 2 / 3..FULL).contains(&kept) => Ok(()),
             kept => Err(format!("{kept} revisions are kept, and {FULL} fill the quota")),
         }
@@ -74,16 +74,16 @@ impl Simulation {
     pub(super) fn play_full_store(&mut self, first: usize) -> Check {
         let replica = *self.add_replicas(first)?.last().ok_or("there is no replica")?;
 
-        self.record("a replica, and the leader beside etcd, have quotas that are not the cluster's");
+        self.record("a replica, and the voters beside etcd, have quotas that are not the cluster's");
         self.outbox.has_etcd.store(true, Ordering::Relaxed);
-        for host in [first, replica] {
+        for host in (0..VOTERS).chain([replica]) {
             self.node(host)?.inherit_quota(Some(Scenario::QUOTA / 4));
         }
         self.overwrite(first, FULL / 2)?;
         if self.shared().checker.kv_model.compacted > 0 {
             return Err("the history is compacted, although the cluster has space".to_owned());
         }
-        for host in [first, replica] {
+        for host in (0..VOTERS).chain([replica]) {
             self.node(host)?.inherit_quota(Some(Scenario::QUOTA));
         }
         self.outbox.has_etcd.store(false, Ordering::Relaxed);
@@ -104,13 +104,83 @@ impl Simulation {
         self.overwrite(leader, 2 * FULL)?;
         self.expect_full_history()?;
         self.node(leader)?.inherit_quota(Some(Scenario::QUOTA));
+
+        self.record("one voter after the other has a small quota");
+        for host in 0..VOTERS {
+            self.expect_history_kept(&[host])?;
+        }
+        self.outrun_compaction(leader)?;
+        self.fill_disk_with_history(leader)?;
         self.fill_with_live_keys(leader)
+    }
+
+    /// Gives these voters a quarter of the quota for a while. That must not cost any history.
+    fn expect_history_kept(&mut self, hosts: &[usize]) -> Check {
+        let before = self.shared().checker.kv_model.compacted;
+        for quota in [Scenario::QUOTA / 4, Scenario::QUOTA] {
+            for host in hosts {
+                self.node(*host)?.inherit_quota(Some(quota));
+            }
+            self.run_for(15 * SECOND)?;
+        }
+        match self.shared().checker.kv_model.compacted {
+            after if after == before => Ok(()),
+            after => Err(format!(
+                "the quota of {hosts:?} has moved the compaction from {before} to {after}"
+            )),
+        }
+    }
+
+    fn outrun_compaction(&mut self, host: usize) -> Check {
+        self.record("the writes are faster than the job that removes history");
+        self.outbox.stalls_compaction.store(true, Ordering::Relaxed);
+        for _ in 0..20 {
+            self.overwrite(host, FULL / 4)?;
+            let node = self.node(host)?;
+            let size = node.status(&node.root()).map_err(text)?.db_size_in_use;
+            if size as u64 > 3 * Scenario::QUOTA {
+                return Err(format!("the store of h{host} has grown to {size} bytes"));
+            }
+        }
+        self.outbox.stalls_compaction.store(false, Ordering::Relaxed);
+        self.run_for(2 * SECOND)?;
+        self.expect_full_history()
+    }
+
+    fn fill_disk_with_history(&mut self, leader: usize) -> Check {
+        self.record("the disk of a follower has no more space");
+        let set_full = |simulation: &mut Simulation, is_full| {
+            simulation.change((leader + 1) % VOTERS, |host| {
+                host.volume
+                    .disk
+                    .set_faults(|faults| faults.is_nearly_full = is_full)
+            });
+            simulation.run_for(15 * SECOND)
+        };
+        set_full(self, true)?;
+        self.overwrite(leader, FULL)?;
+        let kept = self.kept_revisions();
+        if !(1..FULL / 2).contains(&kept) {
+            return Err(format!("{kept} revisions are kept on a full disk"));
+        }
+        set_full(self, false)?;
+        self.overwrite(leader, FULL)?;
+        self.expect_full_history()
+    }
+
+    fn kept_revisions(&self) -> u64 {
+        let model = &self.shared().checker.kv_model;
+        (model.revision - model.compacted) as u64
     }
 
     fn fill_with_live_keys(&mut self, host: usize) -> Check {
         self.record("live keys fill the store, until they are deleted");
         let mut written = 0;
         while written <= FULL {
+            if written == FULL / 2 {
+                self.run_for(2 * SECOND)?;
+                self.expect_history_kept(&[0, 1, 2])?;
+            }
             match self.burst(host, vec![format!("live{written}")])?.remove(0) {
                 Ok(()) => written += 1,
                 Err(node::Error::Rejected(Rejection::NoSpace)) => break,
@@ -129,7 +199,18 @@ impl Simulation {
         });
         let propose = async |node: Handle| node.propose(delete, &node.root()).await;
         self.receive("the deletion", self.send(host, propose)?, 4 * SECOND)?;
-        self.overwrite(host, FULL)
+        let deletion = self.shared().checker.kv_model.revision;
+        self.overwrite(host, FULL / 2)?;
+        self.run_for(595 * SECOND)?;
+        if self.shared().checker.kv_model.compacted >= deletion {
+            return Err("the deletion can't be undone for ten minutes".to_owned());
+        }
+        self.run_for(20 * SECOND)?;
+        if self.shared().checker.kv_model.compacted < deletion {
+            return Err("the deletion keeps the store above its quota".to_owned());
+        }
+        self.overwrite(host, FULL)?;
+        self.expect_full_history()
     }
 
     pub(super) fn play_aging_history(&mut self) -> Check {
