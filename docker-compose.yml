@@ -29,7 +29,7 @@ x-environment: &environment
   # A new cluster needs all three members, so two that have lost their volumes cannot start empty while the third is down. A
   # member without data rejoins by itself.
   ETCD_TARGET_VOTERS: "3"
-  ETCD_AUTO_COMPACTION_RETENTION: 1h
+  ETCD_AUTO_COMPACTION_RETENTION: 7d
   ETCD_COMPACT_WHEN_FULL: "true"
   ETCD_LOG_FORMAT: console
   # rocksdb, the default, or fjall. After a change, each member converts its store when it starts.

@@ -10,5 +10,5 @@ initial-cluster-token: quorate-local
 initial-cluster-state: new
 # A new cluster needs all three members, and a member without data rejoins by itself.
 target-voters: 3
-auto-compaction-retention: 1h
+auto-compaction-retention: 7d
 compact-when-full: true

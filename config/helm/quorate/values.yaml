@@ -20,7 +20,8 @@ clusterDomain: cluster.local
 
 # Flags of `quorate`, without dashes. The chart sets names, addresses, directories and certificates.
 settings:
-  auto-compaction-retention: 1h
+  # `default` is a week, or an hour if compact-when-full is off.
+  auto-compaction-retention: default
   # On unless the retention is 0 or missing.
   # compact-when-full: false
   # rocksdb, the default, or fjall. After a change, the pods convert their stores one by one.

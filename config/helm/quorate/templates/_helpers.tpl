@@ -70,12 +70,18 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
      Images up to 0.5 ignore the variable, except with strict-config. */}}
 {{- define "quorate.compactsWhenFull" -}}
 {{- $settings := .Values.settings | default dict }}
-{{- $hasRetention := regexMatch "^[^-1-9]*[1-9]" (toString (get $settings "auto-compaction-retention")) }}
+{{- $hasRetention := regexMatch "^default$|^[^-1-9]*[1-9]" (toString (get $settings "auto-compaction-retention")) }}
 {{- range .Values.extraEnv }}
 {{- if has .name (list "ETCD_AUTO_COMPACTION_RETENTION" "ETCD_COMPACT_WHEN_FULL") }}{{ $hasRetention = false }}{{ end }}
 {{- end }}
 {{- $mayRefuse := and (get $settings "strict-config") (regexMatch `^(0\.[0-5])?$` (include "quorate.imageRelease" .)) }}
 {{- if and $hasRetention (not $mayRefuse) (not (hasKey $settings "compact-when-full")) }}yes{{ end }}
+{{- end }}
+
+{{/* A week of history could stop the writes of a store that doesn't discard it when it is full. */}}
+{{- define "quorate.defaultRetention" -}}
+{{- $isOn := or (include "quorate.compactsWhenFull" .) (eq (toString (get .Values.settings "compact-when-full")) "true") }}
+{{- if and $isOn (not (regexMatch `^0\.[0-5]$` (include "quorate.imageRelease" .))) }}168h{{ else }}1h{{ end }}
 {{- end }}
 
 {{- define "quorate.oldImageWarning" -}}

@@ -97,6 +97,9 @@ spec:
             - --max-learners=9
             {{- end }}
             {{- range $name, $value := .Values.settings }}
+            {{- if and (eq $name "auto-compaction-retention") (eq (toString $value) "default") }}
+            {{- $value = include "quorate.defaultRetention" $ }}
+            {{- end }}
             - {{ printf "--%s=%s" $name (include "quorate.flag" $value) | quote }}
             {{- end }}
           env:

@@ -33,8 +33,8 @@ peer-transport-security:
   client-cert-auth: true
 
 # How long you can undo a change. Remove this line for Kubernetes, which compacts by itself.
-auto-compaction-retention: 1h
-# Discard the oldest history earlier if the store is nearly full.
+auto-compaction-retention: 7d
+# Discard the oldest history earlier if the store or its disk is nearly full.
 compact-when-full: true
 # Writes fail when the store reaches this size.
 quota-backend-bytes: 8GiB
