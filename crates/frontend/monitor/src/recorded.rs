@@ -28,8 +28,9 @@ impl Recorded {
     }
 
     pub(crate) fn add_own(&mut self, node: &node::Handle, event: Event) {
-        self.events.record(event.clone().at(node.member_id().0));
-        self.own_events.record(event);
+        if self.own_events.record(event.clone()) {
+            self.events.record(event.at(node.member_id().0));
+        }
     }
 }
 

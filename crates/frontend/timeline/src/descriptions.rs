@@ -4,7 +4,7 @@ use crate::event::{Event, Topic, event};
 use crate::legacy::HANDOVER;
 use model::MemberEvent;
 use model::pb::quorate::console::v1::cluster_event::Kind::{
-    self, Backup, Disk, Election, Membership, Repair, Snapshot,
+    self, Backup, Compaction, Disk, Election, Membership, Repair, Snapshot,
 };
 
 impl Event {
@@ -47,7 +47,7 @@ fn describe(event: &MemberEvent) -> (Kind, bool, String) {
         Repaired { part, kept } =>
             (Repair, false, format!("Repaired its {part} with the data of another member. The corrupt files are {kept}.")),
         ForcedNewCluster => (Repair, true, "Was forced to form a new cluster alone.".into()),
-        CompactingForQuota => (Disk, true, "Discards the oldest history to stay within the quota.".into()),
+        CompactingForQuota => (Compaction, false, "Discards the oldest history to stay within the quota.".into()),
         SnapshotCreated { index } => (Snapshot, false, format!("Created a snapshot at index {index} for a member that is behind.")),
         SnapshotInstalled { index } => (Snapshot, false, format!("Replaced its data with the leader's snapshot at index {index}.")),
         InstallationResumed => (Repair, true, "Finishes the installation of a snapshot that was interrupted.".into()),

@@ -1,6 +1,7 @@
 //! An event with the facts that decisions need, and a list of such events.
 
 use crate::rejections::Party;
+use crate::repeats::Pattern;
 use model::pb::quorate::console::v1::ClusterEvent;
 use model::pb::quorate::console::v1::cluster_event::Kind;
 
@@ -68,11 +69,12 @@ pub(crate) fn event(time_ms: i64, kind: Kind, member: u64, is_warning: bool, des
     }
 }
 
-/// Events in two columns, because the released `Events::all` returns a slice of the first.
+/// Events in columns, because `Events::all` returns a slice of the first.
 #[derive(Default)]
 pub(crate) struct EventList {
     shown: Vec<ClusterEvent>,
     topics: Vec<Topic>,
+    patterns: Vec<Pattern>,
 }
 
 impl EventList {
@@ -80,6 +82,7 @@ impl EventList {
         EventList {
             shown: Vec::new(),
             topics: Vec::new(),
+            patterns: Vec::new(),
         }
     }
 
@@ -92,6 +95,7 @@ impl EventList {
     }
 
     pub(crate) fn insert(&mut self, at: usize, event: Event) {
+        self.patterns.insert(at, Pattern::of(&event.shown));
         self.shown.insert(at, event.shown);
         self.topics.insert(at, event.topic);
     }
@@ -99,13 +103,12 @@ impl EventList {
     pub(crate) fn remove(&mut self, at: usize) {
         self.shown.remove(at);
         self.topics.remove(at);
+        self.patterns.remove(at);
     }
 
-    /// Removes the first of the selected events if there are more than `max`.
-    pub(crate) fn limit(&mut self, max: usize, selects: impl Fn(&ClusterEvent, Topic) -> bool) {
-        let mut selected = (0..self.shown.len()).filter(|at| selects(&self.shown[*at], self.topics[*at]));
-        if let Some(first) = selected.next().filter(|_| selected.count() >= max) {
-            self.remove(first);
-        }
+    /// Returns the positions and patterns of the events, except for those about rejected clients, which have their own limit.
+    pub(crate) fn patterns(&self) -> impl Iterator<Item = (usize, Pattern)> {
+        let patterns = self.patterns.iter().copied().enumerate();
+        patterns.filter(|(at, _)| self.topics[*at].party().is_none())
     }
 }

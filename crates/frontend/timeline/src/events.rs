@@ -1,13 +1,14 @@
 //! The latest events of a cluster, in order of time.
 
 use crate::event::{Audience, Event, EventList, Topic};
-use crate::{legacy, rejections};
+use crate::{legacy, rejections, repeats};
 use model::pb::quorate::console::v1::ClusterEvent;
-use model::pb::quorate::console::v1::cluster_event::Kind;
 
 const EVENTS_MAX: usize = 500;
-/// Limit for routine events, so that they do not displace an incident. Kubernetes compacts 288 times a day.
-const ROUTINE_MAX: usize = 100;
+/// Limit for the repetitions of one event, so that they do not bury an incident. Kubernetes compacts 288 times a day.
+const REPEATS_MAX: usize = 100;
+/// Repetitions that a full list keeps, because how often something happened is part of an incident.
+const REPEATS_KEPT: usize = 20;
 /// Limit for events about rejected clients, which anyone can cause.
 const REJECTIONS_MAX: usize = 100;
 /// Length of a description in bytes. Other members send some of them.
@@ -34,8 +35,10 @@ impl Events {
             .partition_point(|old| old.time_ms <= event.shown.time_ms);
         self.0.insert(at, event);
         rejections::trim(&mut self.0, REJECTIONS_MAX);
-        self.0.limit(ROUTINE_MAX, |event, _| is_routine(event));
-        self.0.limit(EVENTS_MAX, |_, _| true);
+        repeats::trim(&mut self.0, REPEATS_MAX);
+        if self.all().len() > EVENTS_MAX {
+            repeats::make_room(&mut self.0, REPEATS_KEPT);
+        }
     }
 
     /// Adds an event as members exchange it, unless it is known already.
@@ -69,14 +72,11 @@ impl Events {
     }
 }
 
-fn is_routine(event: &ClusterEvent) -> bool {
-    !event.is_warning && matches!(event.kind(), Kind::Compaction | Kind::Backup)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::event::event;
+    use model::pb::quorate::console::v1::cluster_event::Kind;
 
     #[test]
     fn events_are_sorted_unique_and_bounded() {
@@ -88,10 +88,16 @@ mod tests {
             events.record(event(time_ms, Kind::Compaction, 0, false, String::new()));
         }
         let times: Vec<i64> = events.all().iter().map(|event| event.time_ms).collect();
-        assert_eq!((&times[..3], times.len()), (&[1, 2, 900][..], 2 + ROUTINE_MAX));
+        assert_eq!((&times[..3], times.len()), (&[1, 2, 900][..], 2 + REPEATS_MAX));
         assert!(events.all()[0].description.len() < DESCRIPTION_MAX + 4);
         for time_ms in 1000..2000 {
-            events.record(event(time_ms, Kind::Election, 0, false, String::new()));
+            events.record(event(
+                time_ms,
+                Kind::Election,
+                time_ms as u64,
+                false,
+                String::new(),
+            ));
         }
         assert_eq!(events.all().len(), EVENTS_MAX);
     }

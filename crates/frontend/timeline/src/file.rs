@@ -127,7 +127,8 @@ mod tests {
     fn the_largest_list_fits() {
         let mut events = Events::default();
         for time_ms in i64::MIN..i64::MIN + 600 {
-            events.record(event(time_ms, Kind::Disk, u64::MAX, true, "aä".repeat(1000)));
+            let member = u64::MAX - time_ms.unsigned_abs() % 10;
+            events.record(event(time_ms, Kind::Disk, member, true, "aä".repeat(1000)));
         }
         let (user, address) = (Some("billing"), "2001:db8::1".parse().ok());
         let client = Event::rejected_client(-1, fair_table::Sender { user, address }, "a".repeat(1000));

@@ -16,6 +16,7 @@ mod legacy;
 mod members;
 mod recent;
 mod rejections;
+mod repeats;
 mod revisions;
 mod series;
 
@@ -23,7 +24,7 @@ pub use changes::{Changes, ClusterState};
 #[doc(hidden)]
 pub use event::{Audience, Event};
 pub use events::Events;
-pub use legacy::{Latency, event_of_log};
+pub use legacy::Latency;
 #[doc(hidden)]
 pub use legacy::{add_faults, names_client, take_faults};
 pub use members::MemberSeries;

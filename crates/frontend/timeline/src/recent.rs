@@ -1,16 +1,17 @@
 //! The events that a member keeps for the others.
 
 use crate::event::{Audience, Event, EventList};
-use crate::{legacy, rejections};
+use crate::{rejections, repeats};
 use model::pb::quorate::attribution::v1::RejectedClient;
 use model::pb::quorate::console::v1::ClusterEvent;
+use model::pb::quorate::console::v1::cluster_event::Kind;
 
 /// Events that a member keeps for the others, and for how long. They ask every ten seconds.
 const RECENT_MAX: usize = 20;
 const RECENT_MS: i64 = 120_000;
 /// Events about rejected clients have their own room, because anyone can cause them.
 const RECENT_REJECTIONS_MAX: usize = 40;
-/// Time in which a warning is not repeated.
+/// Time in which a warning or a compaction is not repeated.
 const REPEAT_MS: i64 = 60_000;
 
 /// The latest events of one member, oldest first.
@@ -23,24 +24,22 @@ impl RecentEvents {
         RecentEvents(EventList::new())
     }
 
-    /// Adds an event, unless it repeats the last warning of its kind.
-    #[doc(hidden)]
-    pub fn record(&mut self, event: Event) {
+    /// Adds an event, unless it is a warning or a compaction that repeats the last event of its kind. Returns whether it did.
+    pub fn record(&mut self, event: Event) -> bool {
         let new = &event.shown;
         let last = self.0.shown().iter().rfind(|old| old.kind == new.kind);
         let is_repeated = last.is_some_and(|last| {
             last.description == new.description && (new.time_ms - last.time_ms).abs() < REPEAT_MS
         });
-        if !(new.is_warning && is_repeated) {
-            self.0.insert(self.0.shown().len(), event);
+        if is_repeated && (new.is_warning || new.kind() == Kind::Compaction) {
+            return false;
         }
+        self.0.insert(self.0.shown().len(), event);
         rejections::trim(&mut self.0, RECENT_REJECTIONS_MAX);
-        self.0.limit(RECENT_MAX, |_, topic| topic.party().is_none());
-    }
-
-    /// Adds an event as members exchange it, unless it repeats the last warning of its kind.
-    pub fn add(&mut self, event: ClusterEvent) {
-        self.record(legacy::read(event));
+        if self.0.patterns().count() > RECENT_MAX {
+            repeats::make_room(&mut self.0, 1);
+        }
+        true
     }
 
     /// Removes and returns all events.

@@ -30,6 +30,8 @@ const SPANS = [
   ['1 hour', 60 * 60_000],
 ];
 const EVENTS_SHOWN = 5;
+/** A warning that repeats within this time continues an incident, which has one line on the charts. */
+const REPEAT_MS = 5 * 60_000;
 // Columns of the members that the status in etcd's API fills.
 const BASIC_COLUMNS = 5;
 
@@ -49,7 +51,7 @@ function overview(data) {
   const voters = members.filter((member) => !member.is_learner);
   const running = voters.filter((member) => member.status);
   const samples = cluster.samples(spanMax);
-  const marks = cluster.events().flatMap((event) => (event.is_warning ? [Number(event.time_ms)] : []));
+  const marks = warningTimes(cluster.events());
   const lines = (title, series, format) => chart(title, samples, series, format, { spanMax, marks });
   const mebibytes = (value) => bytes(value * MIB);
   const versions = [...new Set(members.flatMap(({ status }) => status?.quorate_version ?? []))];
@@ -91,13 +93,29 @@ function overview(data) {
         'section',
         { class: 'card' },
         h('div', { class: 'page-head' }, h('h2', {}, 'Latest events'), h('a', { href: '#/events' }, 'All events')),
-        eventTable(cluster.events().slice(-EVENTS_SHOWN), data),
+        eventTable(cluster.events().filter(({ kind }) => kind !== 'COMPACTION').slice(-EVENTS_SHOWN), data),
       ),
       memberCharts(members, { spanMax, marks }),
       h('div', { class: 'charts' }, lines('Store size (MiB)', STORE, mebibytes), lines('Memory (MiB)', MEMORY, mebibytes)),
       h('p', {}, h('a', { href: '#/keys/', onclick: beginWithSpace }, 'Which prefixes use the most space?')),
     ],
   ];
+}
+
+/**
+ * Returns the times at which warnings began.
+ * @param {import('./events.js').ClusterEvent[]} events
+ */
+function warningTimes(events) {
+  /** @type {Map<string, number>} */
+  const latest = new Map();
+  return events.flatMap(({ time_ms: ms, member, description, is_warning: isWarning }) => {
+    if (!isWarning) return [];
+    const warning = `${member} ${description}`;
+    const isNew = Number(ms) - (latest.get(warning) ?? 0) > REPEAT_MS;
+    latest.set(warning, Number(ms));
+    return isNew ? [Number(ms)] : [];
+  });
 }
 
 function verdict(problems, members) {

@@ -184,10 +184,7 @@ async fn observe_member(monitor: &Monitor) {
             .read(metrics, &status::peers(monitor), time_ms());
         let mut recorded = monitor.recorded.lock();
         if gauges.slow_syncs > recorded.gauges.slow_syncs {
-            // Reaches the timeline with the next status, unless it repeats the last warning.
-            recorded
-                .own_events
-                .record(Event::of_member(time_ms(), &MemberEvent::SlowSync));
+            recorded.add_own(&monitor.node, Event::of_member(time_ms(), &MemberEvent::SlowSync));
         }
         recorded.gauges = gauges;
         drop(recorded);

@@ -5,14 +5,12 @@
 
 mod faults;
 mod latencies;
-mod log_messages;
 #[cfg(test)]
 mod tests;
 
 pub use faults::{add_faults, take_faults};
 pub use latencies::Latency;
 pub(crate) use latencies::sample_latencies;
-pub use log_messages::event_of_log;
 
 use crate::event::{Event, Topic};
 use fair_table::Sender;

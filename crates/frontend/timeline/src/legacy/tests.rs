@@ -67,35 +67,35 @@ fn latencies_have_the_released_format() {
     assert_eq!(Vec::from_iter(sent), released);
 }
 
-/// Each event, with the log message from which version 0.5 made it.
 #[rustfmt::skip]
-fn events_and_messages() -> Vec<(MemberEvent, &'static str)> {
+fn all_events() -> Vec<MemberEvent> {
     use MemberEvent::*;
     let (to, member, part, reason, index) = (MemberId(0xab), MemberId(0xab), "log", "why", 7);
     vec![
-        (TransferStarted, "leadership transfer starting"),
-        (HandoverForSpeed { to, reason, own_ms: 90, successor_ms: 2 }, "handing over leadership to a faster member"),
-        (HandoverForPriority { to }, "handing over leadership to a member with a higher priority"),
-        (StoreStalled, "store stalled: no entry applied within two election timeouts"),
-        (StoreRecovered, "store recovered"),
-        (LogStalled, "WAL disk stalled: no write completed within the election timeout"),
-        (LogRecovered, "WAL disk recovered"),
-        (Lagging, "member lags behind the others"),
-        (CaughtUp, "member has stopped lagging"),
-        (RemovingMember { member, reason: reason.into() }, "member replacement: removing member"),
-        (AddingReplacement { member, reason }, "member replacement: adding learner"),
-        (TornWrite { what: "torn".into() }, "truncated an incomplete write at the end of the WAL"),
-        (CorruptFiles { part, reason: reason.into() }, "found corrupt files; check the disk"),
-        (Repairing { part }, "repairing this member with the data of another one"),
-        (Repaired { part, kept: "old*".into() }, "repaired this member"),
-        (ForcedNewCluster, "forcing a new cluster with this member only"),
-        (CompactingForQuota, "compacting the oldest history to stay within the quota"),
-        (SnapshotCreated { index }, "created snapshot for follower"),
-        (SnapshotInstalled { index }, "applied snapshot"),
-        (InstallationResumed, "Recovering from snapshot backend: finishing an interrupted installation"),
-        (BaseSnapshotUploaded { revision: Revision(5) }, "uploaded a base snapshot"),
-        (BackupFailed { error: "no {route}".into() }, "continuous backup failed; retrying"),
-        (BackupRecovered, "continuous backup works again"),
+        TransferStarted,
+        SlowSync,
+        HandoverForSpeed { to, reason, own_ms: 90, successor_ms: 2 },
+        HandoverForPriority { to },
+        StoreStalled,
+        StoreRecovered,
+        LogStalled,
+        LogRecovered,
+        Lagging,
+        CaughtUp,
+        RemovingMember { member, reason: reason.into() },
+        AddingReplacement { member, reason },
+        TornWrite { what: "torn".into() },
+        CorruptFiles { part, reason: reason.into() },
+        Repairing { part },
+        Repaired { part, kept: "old*".into() },
+        ForcedNewCluster,
+        CompactingForQuota,
+        SnapshotCreated { index },
+        SnapshotInstalled { index },
+        InstallationResumed,
+        BaseSnapshotUploaded { revision: Revision(5) },
+        BackupFailed { error: "no {route}".into() },
+        BackupRecovered,
     ]
 }
 
@@ -103,29 +103,10 @@ fn events_and_messages() -> Vec<(MemberEvent, &'static str)> {
 #[test]
 fn events_keep_their_topic_in_the_released_format_of_a_status() {
     assert_eq!(HANDOVER, "Hands over the leadership");
-    let events = events_and_messages().into_iter().map(|(event, _)| event);
-    for happened in events.chain([MemberEvent::SlowSync]) {
+    for happened in all_events() {
         let (event, mut status) = (Event::of_member(1, &happened), MemberStatus::default());
         status.recent_events.push(event.shown.clone());
         assert_eq!(take_faults(&mut status), "");
         assert_eq!(read(status.recent_events.remove(0)), event);
     }
-}
-
-/// Descriptions are no format, but members of both versions show them side by side, so they should change on purpose.
-#[test]
-fn events_read_as_in_version_0_5() {
-    #[rustfmt::skip]
-    let fields = [
-        ("to", "ab"), ("member", "ab"), ("part", "log"), ("reason", "why"), ("index", "7"), ("own_ms", "90"),
-        ("successor_ms", "2"), ("what", "torn"), ("kept", "old*"), ("revision", "5"), ("error", "\"no {route}\""),
-    ];
-    let fields = fields.map(|(name, value)| (name, value.to_owned()));
-    for (event, message) in events_and_messages() {
-        assert_eq!(
-            Some(Event::of_member(0, &event).shown),
-            event_of_log(message, &fields)
-        );
-    }
-    assert_eq!(event_of_log("request stats", &fields), None);
 }
