@@ -12,6 +12,7 @@ const COLOURED_MAX = 50_000;
  * @typedef {object} TextEditor
  * @property {() => string} text The value to save.
  * @property {() => boolean} isChanged
+ * @property {(saved: string) => void} markSaved Makes `isChanged` compare with this value.
  * @property {() => string | null} error Why the text is no longer JSON, if the original was.
  * @property {(save: () => void) => unknown} view
  */
@@ -23,7 +24,7 @@ const COLOURED_MAX = 50_000;
  * @returns {TextEditor}
  */
 export function textEditor(original, format) {
-  const start = withLineFeeds(original);
+  let start = withLineFeeds(original);
   let text = start;
   /** @type {string | null} */
   let error = null;
@@ -44,6 +45,7 @@ export function textEditor(original, format) {
   return {
     text: () => withOriginalEndings(original, text),
     isChanged: () => text !== start,
+    markSaved: (saved) => void (start = withLineFeeds(saved)),
     error: () => error,
     view: (save) => [
       h(

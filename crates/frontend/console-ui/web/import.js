@@ -2,6 +2,7 @@
 
 import * as api from './api.js';
 import { decode, encode, toBase64 } from './bytes.js';
+import { confirmChange } from './confirm.js';
 import { h } from './dom.js';
 import { Code } from './failure.js';
 import { plural } from './format.js';
@@ -26,12 +27,11 @@ const LAYOUTS = { '': 'Not chosen', flatten: 'One key per leaf', whole: 'The who
  */
 
 /**
- * Returns the dialog that writes the keys of a file.
+ * Returns the change that writes the keys of a file.
  * @param {File} file
  * @param {string} prefix
- * @param {(hasChanged: boolean, next?: unknown) => void} close `next` is a dialog to open instead.
  */
-export function importing(file, prefix, close) {
+export function importing(file, prefix) {
   const initial = decode(prefix) ?? '';
   const choices = { prefix: initial, format: '', layout: '', key: file.name, document: '', exact: '' };
   /** The flags that the server has suggested. Their controls stay, so that a choice can be taken back. */
@@ -130,7 +130,7 @@ export function importing(file, prefix, close) {
   function afterwards(changes) {
     const prefixes = plan.undo_prefixes ?? [];
     const first = String(BigInt(writer.before) + 1n);
-    const undo = () => close(true, rollback(prefixes, first, close, new Set(changes.map(({ key }) => key))));
+    const undo = () => confirmChange(rollback(prefixes, first, new Set(changes.map(({ key }) => key))));
     return [undoHint(prefixes, writer.before), h('br', {}), button('Undo now…', undo, {})];
   }
 
@@ -140,7 +140,6 @@ export function importing(file, prefix, close) {
     controls,
     action: (/** @type {Change[]} */ changes) => `Write ${plural(changes.length, 'key')}`,
     isDangerous: false,
-    close,
     notes: (/** @type {Change[]} */ changes) => [
       changes.length > 0 && atomicityNote(plan.atomic),
       leaseNote(Number(plan.leased)),

@@ -23,7 +23,7 @@ export function loginDialog() {
     session.cancel,
     h(
       'form',
-      { class: 'login', onsubmit: submit },
+      { class: 'dialog-form', onsubmit: submit },
       h('p', {}, reason),
       field(
         'User',

@@ -2,13 +2,13 @@
 
 import * as api from './api.js';
 import * as cluster from './cluster.js';
-import { confirmationView } from './confirm.js';
+import { closeConfirmation, confirmationView, hasTypedText, mayDiscard } from './confirm.js';
 import * as connection from './connection.js';
 import { h, mount, redraw } from './dom.js';
 import { time } from './format.js';
 import { loginDialog } from './login.js';
 import { outageNotice } from './outage.js';
-import { unknownOutcomes } from './outcome.js';
+import { isChanging } from './outcome.js';
 import { accessPage } from './pages/access.js';
 import { eventsPage } from './pages/events.js';
 import { keysPage } from './pages/keys.js';
@@ -39,18 +39,33 @@ const PAGES = {
 let current = null;
 let isHelpOpen = false;
 let shownHash = null;
+/** Position of the shown address in the browser's history. */
+let shownPosition = -1;
 let certificateLogin = '';
 
 function isUnsaved() {
-  return Boolean(current && PAGES[current].page.isUnsaved?.());
+  return hasTypedText() || Boolean(current && PAGES[current].page.isUnsaved?.());
+}
+
+function mayLeave() {
+  if (!isChanging()) return !isUnsaved() || mayDiscard();
+  announce('A change is running. Wait for its outcome.', true);
+  return false;
 }
 
 function route() {
-  if (location.hash !== shownHash && isUnsaved() && !confirm('Discard your unsaved changes?')) {
-    history.replaceState(null, '', shownHash || '#');
+  // A new entry of the history has no state yet.
+  const position = history.state?.position ?? shownPosition + 1;
+  history.replaceState({ position }, '');
+  if (location.hash !== shownHash && !mayLeave()) {
+    // Replacing the address instead would overwrite the entry that the user went to.
+    history.go(shownPosition - position);
     return;
   }
+  shownPosition = position;
+  if (location.hash === shownHash) return;
   shownHash = location.hash;
+  closeConfirmation();
   const [, name, ...rest] = location.hash.split('/');
   const next = name in PAGES ? name : 'overview';
   if (next !== current) {
@@ -170,6 +185,7 @@ function logout() {
 
 function toggleEditing() {
   session.state.isEditing = !session.state.isEditing;
+  if (!session.state.isEditing && !isChanging() && !hasTypedText()) closeConfirmation();
   announce(session.state.isEditing ? 'Editing is on' : 'Editing is off');
 }
 
@@ -194,12 +210,9 @@ function app() {
       'main',
       { id: 'main', tabindex: -1, 'aria-label': PAGES[current].title },
       outageNotice(current === 'overview'),
-      h('div', {}, unknownOutcomes()),
       h('div', { class: `page page-${current}${isOld() && !cluster.overview.failure ? ' old' : ''}`, key: current }, PAGES[current].page.view()),
     ),
-    confirmationView(),
-    session.state.request && loginDialog(),
-    isHelpOpen && shortcutsDialog(toggleHelp),
+    h('div', {}, confirmationView(), session.state.request && loginDialog(), isHelpOpen && shortcutsDialog(toggleHelp)),
     messageView(),
   );
 }
@@ -214,7 +227,7 @@ connection.whenRestored(() => announce('The member is responding again'));
 shortcuts({ toggleHelp, toggleEditing });
 setTheme(settings.theme);
 addEventListener('hashchange', route);
-addEventListener('beforeunload', (event) => isUnsaved() && event.preventDefault());
+addEventListener('beforeunload', (event) => (isChanging() || isUnsaved()) && event.preventDefault());
 addEventListener('resize', redraw);
 current = null;
 route();

@@ -39,13 +39,12 @@ export function prefixesOf(open, key) {
 }
 
 /**
- * Returns the dialog that undoes a revision and all later ones.
+ * Returns the change that undoes a revision and all later ones.
  * @param {string[]} prefixes
  * @param {string | null} first The first revision to undo; `null` for the last one that changed the first prefix.
- * @param {(hasChanged: boolean) => void} close
  * @param {Set<string>} [only] Leaves all other keys as they are.
  */
-export function rollback(prefixes, first, close, only) {
+export function rollback(prefixes, first, only) {
   let target = '';
   const writer = undoable(fitsOneTransaction);
   let leased = 0;
@@ -99,7 +98,6 @@ export function rollback(prefixes, first, close, only) {
       }),
     action: (/** @type {Change[]} */ changes) => `Roll back ${plural(changes.length, 'key')}`,
     isDangerous: true,
-    close,
     notes,
     apply: writer.apply,
     // The page of a single key has no "Compare revisions".

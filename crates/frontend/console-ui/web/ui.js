@@ -232,30 +232,40 @@ export function tabs(label, items, selected, select, panel) {
   ];
 }
 
-/** Returns a modal dialog. The browser keeps the focus in it, and returns it at the end. */
+/** The elements that had the focus before their dialogs opened. */
+const openers = new WeakMap();
+
+/**
+ * Returns a modal dialog, which stays until the page no longer draws it. `close` is the user's request for that, and
+ * `null` while the dialog cannot be dismissed.
+ */
 export function dialog(title, close, ...content) {
   return h(
     'dialog',
     {
       key: `dialog-${title}`,
       'aria-label': title,
-      created: (node) => node.showModal(),
-      // Closed first, so that the browser returns the focus.
+      created: (node) => {
+        openers.set(node, document.activeElement);
+        node.showModal();
+        // The second half of a double click would hit whatever the first has put under the pointer.
+        node.addEventListener('click', ignoreRepeated, { capture: true });
+      },
+      removed: (node) => openers.get(node)?.focus({ preventScroll: true }),
       oncancel: (event) => {
         event.preventDefault();
-        event.currentTarget.close();
-        close();
+        close?.();
       },
+      // Browsers let a page refuse Esc only once.
+      onclose: ({ currentTarget: node }) => node.isConnected && node.showModal(),
     },
-    h(
-      'div',
-      { class: 'dialog-head' },
-      h('h2', {}, title),
-      iconButton('close', 'Close', (event) => {
-        event.currentTarget.closest('dialog').close();
-        close();
-      }),
-    ),
+    h('div', { class: 'dialog-head' }, h('h2', {}, title), iconButton('close', 'Close', close, { disabled: !close })),
     content,
   );
+}
+
+function ignoreRepeated(event) {
+  if (event.detail < 2 || !event.target.closest('button')) return;
+  event.preventDefault();
+  event.stopPropagation();
 }

@@ -4,13 +4,14 @@ import * as api from '../api.js';
 import { approximateTime, authorView, loadAuthors } from '../attribution.js';
 import { decode, encode, fromBase64, plain, size } from '../bytes.js';
 import { changeList } from '../changes.js';
+import { confirmChange, mayDiscard } from '../confirm.js';
 import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
 import { textEditor } from '../editor.js';
 import { Code } from '../failure.js';
 import { bytes, count } from '../format.js';
 import { diffView } from '../linediff.js';
-import { outcomeText, reportFailure } from '../outcome.js';
+import { changeRunner } from '../outcome.js';
 import { resource } from '../resource.js';
 import * as session from '../session.js';
 import { countdown, leaseLink } from '../ttl.js';
@@ -19,7 +20,6 @@ import {
   button,
   bytesText,
   copy,
-  dialog,
   download,
   empty,
   fileName,
@@ -31,7 +31,7 @@ import { formatName, isBinary, valueView } from '../value.js';
 import { watch } from '../watch.js';
 import { watcherList } from '../watchers.js';
 
-/** Returns the panel of a key. `onChanged` is called after a change of the key by this page. */
+/** Returns the panel of a key. `onChanged` is called after each attempt of this page to change the key. */
 export function keyPanel(key, onChanged) {
   let tab = 'value';
   let history = null;
@@ -41,9 +41,8 @@ export function keyPanel(key, onChanged) {
   let changedAt = 0;
   let endWatch = null;
   let watchFailure = null;
-  /** The edited text with the revision that it is based on: `{ editor, revision, isBusy, conflict, error }`. */
+  /** The edited text with the revision that it is based on: `{ editor, revision, runner }`. */
   let draft = null;
-  let isDeleting = false;
   let isClosed = false;
   let valueNode = null;
   /** Whether the focus returns to the button that opened the editor. */
@@ -113,75 +112,33 @@ export function keyPanel(key, onChanged) {
   function startEdit(kv, decoded) {
     hasEdited = true;
     const editor = textEditor(decode(kv.value) ?? '', decoded?.format);
-    draft = { editor, revision: kv.mod_revision, isBusy: false, conflict: null };
+    draft = { editor, revision: kv.mod_revision, runner: changeRunner('saved') };
     redraw();
   }
 
   async function save(acceptsError = false) {
-    if (draft.isBusy) return;
-    if (draft.editor.error() && !acceptsError) {
-      announce('Not saved: the value was JSON, and the text is not.', true);
-      return;
-    }
-    const saved = draft;
-    const text = encode(saved.editor.text());
-    saved.isBusy = true;
-    redraw();
-    try {
-      const revision = await edit.put(key, text, saved.revision);
-      const latest = revision ? null : await api.read('console/value', { key });
+    const { editor, runner } = draft;
+    await runner.run(async () => {
+      if (editor.error() && !acceptsError) throw new Error('the value was JSON, and the text is not');
+      const text = editor.text();
+      const revision = await edit.put(key, encode(text), draft.revision);
+      const { kv } = revision ? {} : await api.read('console/value', { key });
       // An earlier attempt with an unknown outcome can be the change that this one conflicts with.
-      if (revision || (latest.kv && (latest.kv.value ?? '') === text)) {
-        if (draft === saved) draft = null;
-        announce(
-          revision
-            ? `Saved as revision ${count(revision)}`
-            : `The key has had this value since revision ${count(latest.kv.mod_revision)}`,
-        );
-        onChanged();
-      } else {
-        saved.conflict = latest.kv ?? { mod_revision: '0' };
-        saved.error = null;
+      if (!revision && (!kv || (kv.value ?? '') !== encode(text))) {
+        runner.show(() => conflictView(kv));
+        return;
       }
-    } catch (failure) {
-      // A rejected attempt tells nothing about an earlier one.
-      const earlier = saved.isUnknown && failure.outcome !== 'unknown' ? ' An earlier attempt may have been saved.' : '';
-      saved.isUnknown ||= failure.outcome === 'unknown';
-      saved.error = outcomeText(failure, 'saved') + earlier;
-      if (draft !== saved || isClosed) reportFailure(failure, 'saved', plain(key));
-    }
-    saved.isBusy = false;
-    if (isClosed) return;
-    await value.reload();
+      announce(revision ? `Saved as revision ${count(revision)}` : `The key has had this value since revision ${count(kv.mod_revision)}`);
+      // What the user has typed in the meantime stays in the editor.
+      editor.markSaved(text);
+      draft = editor.isChanged() ? { ...draft, revision: revision ?? kv.mod_revision } : null;
+    });
+    onChanged();
   }
 
-  async function remove(revision) {
-    isDeleting = false;
-    try {
-      const isDone = await edit.remove(key, revision);
-      announce(
-        isDone ? 'Deleted' : 'Not deleted: the key has changed in the meantime. Look at the new value first.',
-        !isDone,
-      );
-      if (isDone) onChanged();
-    } catch (failure) {
-      reportFailure(failure, 'deleted', plain(key));
-    }
-    value.reload();
-  }
-
-  async function restore(old) {
-    const { kv } = value.data;
-    try {
-      const revision = await edit.put(key, old, kv?.mod_revision);
-      announce(
-        revision ? `Restored as revision ${count(revision)}` : 'Not restored: the key has changed in the meantime.',
-        !revision,
-      );
-      onChanged();
-    } catch (failure) {
-      reportFailure(failure, 'restored', plain(key));
-    }
+  function discard() {
+    draft = null;
+    redraw();
   }
 
   function head(kv, decoded) {
@@ -241,70 +198,52 @@ export function keyPanel(key, onChanged) {
           button('Edit', () => startEdit(kv, decoded), {
             created: (node) => hasEdited && node.focus(),
           }),
-        session.state.isEditing &&
-          button(
-            'Delete',
-            () => {
-              isDeleting = true;
-              redraw();
-            },
-            { class: 'danger' },
-          ),
+        session.state.isEditing && button('Delete', () => confirmChange(removal(kv), onChanged), { class: 'danger' }),
         session.state.isEditing && !isText && h('span', { class: 'muted small' }, 'Only text can be edited here.'),
       ),
       valueNode,
     ];
   }
 
-  function editor() {
-    const { conflict } = draft;
-    const discard = () => {
-      draft = null;
-      redraw();
-    };
+  function conflictView(kv) {
     const keepMine = () => {
-      draft.revision = conflict.mod_revision;
-      draft.conflict = null;
+      draft.revision = kv?.mod_revision ?? '0';
+      save(true);
+    };
+    const what = kv ? `changed to revision ${count(kv.mod_revision)}` : 'deleted';
+    return h(
+      'div',
+      { class: 'notice warning', role: 'alert' },
+      h('p', { class: 'notice-title' }, `Not saved: the key was ${what} while you were editing it`),
+      h('p', {}, 'Your text, compared with the new value:'),
+      diffView(decode(kv?.value) ?? '(binary)', draft.editor.text()),
+      h('div', { class: 'actions' }, button('Save my text anyway', keepMine), button('Discard my text', discard)),
+    );
+  }
+
+  function editor() {
+    const { isRunning } = draft.runner;
+    const disabled = isRunning || !session.state.isEditing;
+    const onsubmit = (event) => {
+      event.preventDefault();
       save();
     };
+    const condition = Number(draft.revision) > 0 ? `has revision ${count(draft.revision)}` : 'does not exist';
     return h(
       'form',
-      {
-        class: 'editor',
-        onsubmit: (event) => {
-          event.preventDefault();
-          save();
-        },
-      },
-      conflict &&
-        h(
-          'div',
-          { class: 'notice warning', role: 'alert' },
-          h(
-            'p',
-            { class: 'notice-title' },
-            conflict.version
-              ? `The key was changed to revision ${count(conflict.mod_revision)} while you were editing it`
-              : 'The key was deleted while you were editing it',
-          ),
-          h('p', {}, 'Your text is not saved. Compared with the new value:'),
-          diffView(decode(conflict.value) ?? '(binary)', draft.editor.text()),
-          h('div', { class: 'actions' }, button('Save my text anyway', keepMine), button('Discard my text', discard)),
-        ),
-      draft.error && h('p', { class: 'notice critical', role: 'alert' }, draft.error),
+      { class: 'editor', onsubmit },
       draft.editor.view(() => save()),
+      draft.runner.view(),
       h(
         'div',
         { class: 'actions' },
-        h('button', { type: 'submit', class: 'primary', disabled: draft.isBusy }, draft.isBusy ? 'Saving…' : 'Save'),
-        draft.editor.error() && button('Save anyway', () => save(true), { class: 'danger', disabled: draft.isBusy }),
-        button('Cancel', discard),
+        h('button', { type: 'submit', class: 'primary', disabled }, isRunning ? 'Saving…' : 'Save'),
+        draft.editor.error() && button('Save anyway', () => save(true), { class: 'danger', disabled }),
+        button('Cancel', () => (!draft.editor.isChanged() || mayDiscard()) && discard(), { disabled: isRunning }),
         h(
           'span',
           { class: 'muted small' },
-          Number(draft.revision) > 0
-            ? `Saved only if the key still has revision ${count(draft.revision)}.`
-            : 'Saved only if the key still does not exist.',
+          session.state.isEditing ? `Saved only if the key still ${condition}.` : 'Turn on editing to save.',
         ),
       ),
     );
@@ -317,7 +256,7 @@ export function keyPanel(key, onChanged) {
       {
         nothing: ['No history', 'The history of this key is empty or has been compacted.'],
         actions: (_, old) =>
-          session.state.isEditing && old !== undefined && button('Restore this version', () => restore(old)),
+          session.state.isEditing && old !== undefined && button('Restore this version', () => confirmChange(restoration(key, old, value.data.kv), onChanged)),
       },
     );
     return history.view();
@@ -325,6 +264,7 @@ export function keyPanel(key, onChanged) {
 
   value.reload();
   return {
+    reload,
     isUnsaved: () => Boolean(draft?.editor.isChanged()),
     close() {
       isClosed = true;
@@ -352,22 +292,36 @@ export function keyPanel(key, onChanged) {
           select,
           watchers?.view() ?? (tab === 'history' ? historyTab() : (kv || draft) && valueTab(kv, decoded)),
         ),
-        isDeleting &&
-          kv &&
-          dialog(
-            'Delete this key?',
-            () => {
-              isDeleting = false;
-              redraw();
-            },
-            h('p', { class: 'mono key' }, bytesText(key, 500)),
-            h('p', {}, `It is deleted only if it still has revision ${count(kv.mod_revision)}.`),
-            h(
-              'div',
-              { class: 'actions' },
-              button('Delete', () => remove(kv.mod_revision), { class: 'danger primary' }),
-            ),
-          ),
       ]),
+  };
+}
+
+function removal({ key, mod_revision: revision }) {
+  return {
+    title: 'Delete this key?',
+    action: 'Delete',
+    done: 'deleted',
+    isDangerous: true,
+    effect: () => ({
+      lines: [h('span', { class: 'mono key' }, bytesText(key, 500)), `It is deleted only if it still has revision ${count(revision)}.`],
+    }),
+    async run() {
+      if (!(await edit.remove(key, revision))) throw new Error('the key has changed in the meantime. Look at the new value first');
+      return 'Deleted';
+    },
+  };
+}
+
+function restoration(key, old, kv) {
+  return {
+    title: 'Restore this version?',
+    action: 'Restore',
+    done: 'restored',
+    effect: () => ({ lines: [h('span', { class: 'mono key' }, bytesText(key, 500))] }),
+    async run() {
+      const revision = await edit.put(key, old, kv?.mod_revision);
+      if (!revision) throw new Error('the key has changed in the meantime');
+      return `Restored as revision ${count(revision)}`;
+    },
   };
 }

@@ -46,14 +46,13 @@ export const keysPage = {
     selected = isAll ? '' : fromAddress(isPrefix ? address.slice(0, -1) : address);
     tree.selected = isAll ? null : selected;
     tree.isPrefixSelected = isPrefix;
-    const onChanged = () => tree.reload();
     panel = isPrefix
-      ? prefixPanel(selected, { revision: () => cluster.overview.data?.header?.revision, onChanged })
-      : keyPanel(selected, onChanged);
+      ? prefixPanel(selected, { revision: () => cluster.overview.data?.header?.revision, onChanged: refresh })
+      : keyPanel(selected, refresh);
     if (address === DELETED) panel.select('deleted');
     if (tree.top.isLoaded && tree.selected) tree.reveal(selected);
   },
-  isUnsaved: () => Boolean(panel?.isUnsaved()),
+  isUnsaved: () => Boolean(panel?.isUnsaved?.()),
   close() {
     controller?.abort();
     controller = null;
@@ -79,6 +78,11 @@ export const keysPage = {
   ],
 };
 
+function refresh() {
+  tree.reload();
+  panel?.reload();
+}
+
 function treeView() {
   const { top } = tree;
   if (top.failure) return failureView(top.failure, () => tree.reload());
@@ -102,7 +106,7 @@ function treeView() {
       top.isRestricted && h('span', { class: 'muted' }, 'Only those that you can read'),
       ageView(top.loadedAt),
       separatorChoice(),
-      button('Refresh', () => tree.reload(), { class: 'quiet' }),
+      button('Refresh', refresh, { class: 'quiet' }),
     ),
   ];
 }

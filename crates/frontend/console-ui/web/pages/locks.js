@@ -2,16 +2,15 @@
 
 import * as api from '../api.js';
 import { elapsed, loadOwners, missingNote, ownerView, remainingView } from '../attribution.js';
-import { plain } from '../bytes.js';
+import { confirmChange } from '../confirm.js';
 import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
 import { count } from '../format.js';
 import { matches } from '../instances.js';
-import { reportFailure } from '../outcome.js';
 import { polled } from '../poll.js';
 import * as session from '../session.js';
 import { leaseLink } from '../ttl.js';
-import { announce, badge, button, bytesText, dialog, empty, filterInput, keyLink, loaded } from '../ui.js';
+import { badge, button, bytesText, empty, filterInput, keyLink, loaded } from '../ui.js';
 
 const INTERVAL_MS = 3000;
 const SHOWN = 100;
@@ -19,7 +18,6 @@ const SHOWN = 100;
 const LOCKS_MAX = 1000;
 const OWNERS_MAX = 10_000;
 
-let releasing = null;
 let filter = '';
 
 const locks = polled(async (signal) => {
@@ -59,7 +57,6 @@ export const locksPage = {
       cursor && h('p', { class: 'muted' }, `Only the first ${count(found.length)} are ${filter ? 'searched' : 'shown'}.`),
       restricted && h('p', { class: 'muted small' }, 'Only locks that you can read are shown.'),
     ]),
-    releasing && releaseDialog(),
   ],
 };
 
@@ -145,42 +142,23 @@ function claim(item, place, isHolder) {
     ),
     h('span', { class: 'number' }, h('div', { class: 'label' }, 'TTL left'), remainingView(lease)),
     session.state.isEditing &&
-      button(
-        isHolder ? 'Release' : 'Remove',
-        () => {
-          releasing = { item, isHolder };
-          redraw();
-        },
-        { class: 'danger' },
-      ),
+      button(isHolder ? 'Release' : 'Remove', () => confirmChange(removal(item, isHolder), locks.reload), { class: 'danger' }),
   );
 }
 
-function releaseDialog() {
-  const { item, isHolder } = releasing;
-  const close = () => {
-    releasing = null;
-    redraw();
-  };
-  const release = async () => {
-    close();
-    try {
-      const isDone = await edit.removeClaim(item.key, item.create_revision);
-      announce(isDone ? 'Done' : 'Nothing was changed: the key was already gone.', !isDone);
-    } catch (failure) {
-      reportFailure(failure, isHolder ? 'released' : 'removed', plain(item.key));
-    }
-    // The user may have left the page.
-    if (locks.data) locks.reload();
-  };
+function removal(item, isHolder) {
   const consequence = isHolder
     ? 'The next waiter acquires the lock immediately. The current holder may not notice and may keep working.'
     : 'The waiting client gets an error.';
-  return dialog(
-    isHolder ? 'Release this lock?' : 'Remove this waiter?',
-    close,
-    h('p', { class: 'mono key' }, bytesText(item.key, 500)),
-    h('p', {}, consequence),
-    h('div', { class: 'actions' }, button(isHolder ? 'Release' : 'Remove', release, { class: 'danger primary' })),
-  );
+  return {
+    title: isHolder ? 'Release this lock?' : 'Remove this waiter?',
+    action: isHolder ? 'Release' : 'Remove',
+    done: isHolder ? 'released' : 'removed',
+    isDangerous: true,
+    effect: () => ({ lines: [h('span', { class: 'mono key' }, bytesText(item.key, 500)), consequence] }),
+    async run() {
+      if (!(await edit.removeClaim(item.key, item.create_revision))) throw new Error('the key was already gone');
+      return 'Done';
+    },
+  };
 }

@@ -2,17 +2,17 @@
 
 import { decode, plain, prefixRange, size, encode, toAddress } from '../bytes.js';
 import { changeList } from '../changes.js';
+import { confirmChange } from '../confirm.js';
 import { deletedList } from '../deleted.js';
 import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
 import { bytes, count, plural } from '../format.js';
 import { importing } from '../import.js';
-import { outcomeText } from '../outcome.js';
 import { prefixesOf, rollback } from '../rollback.js';
 import * as session from '../session.js';
 import { spaceList } from '../space.js';
 import { deletion, exportKeys } from '../transfer.js';
-import { announce, badge, button, bytesText, dialog, empty, field, keyLink, tabs } from '../ui.js';
+import { badge, button, bytesText, empty, field, keyLink, tabs } from '../ui.js';
 import { watch } from '../watch.js';
 
 const EVENTS_MAX = 500;
@@ -33,7 +33,6 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   let live = null;
   let space = null;
   let deleted = null;
-  let open = null;
   let from = '';
   let to = '';
 
@@ -60,7 +59,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   }
 
   function rollbackButtons({ event: { kv } }) {
-    const choice = (chosen) => button(`${plain(chosen, 60)}…`, () => show(rollback([chosen], kv.mod_revision, done)));
+    const choice = (chosen) => button(`${plain(chosen, 60)}…`, () => show(rollback([chosen], kv.mod_revision)));
     const choices = prefixesOf(prefix, kv.key).map(choice);
     return choices.length > 0 && h('div', { class: 'actions' }, 'Undo this and all later changes under', choices);
   }
@@ -71,7 +70,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   }
 
   function deletedTab() {
-    deleted ??= deletedList(prefix, (name, first, keys) => show(rollback([name], first, done, keys)));
+    deleted ??= deletedList(prefix, (name, first, keys) => show(rollback([name], first, keys)));
     return deleted.view();
   }
 
@@ -92,7 +91,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
       redraw();
     };
     const rollBack = (event) => {
-      if (event.currentTarget.form.reportValidity()) show(rollback([prefix], String(BigInt(from) + 1n), done));
+      if (event.currentTarget.form.reportValidity()) show(rollback([prefix], String(BigInt(from) + 1n)));
     };
     const input = (value, set, props) =>
       h('input', {
@@ -131,33 +130,22 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   function chooseFile(event) {
     const [file] = event.target.files;
     event.target.value = '';
-    if (file) show(importing(file, prefix, done));
+    if (file) show(importing(file, prefix));
   }
 
-  function show(next) {
-    open = next;
-    redraw();
+  function show(change) {
+    confirmChange(change, onChanged);
   }
 
-  function done(hasChanged, next = null) {
-    open = next;
-    if (hasChanged) {
-      onChanged();
-      list?.close();
-      list = null;
-      space?.close();
-      space = null;
-      compared?.close();
-      compared = null;
-      deleted?.close();
-      deleted = null;
-    }
+  function reload() {
+    for (const part of [list, space, compared, deleted]) part?.close();
+    list = space = compared = deleted = null;
     redraw();
   }
 
   return {
     select,
-    isUnsaved: () => Boolean(open?.isUnsaved?.()),
+    reload,
     close() {
       list?.close();
       compared?.close();
@@ -175,16 +163,16 @@ export function prefixPanel(prefix, { revision, onChanged }) {
         'div',
         { class: 'actions' },
         button('Export', () => exportKeys(prefix)),
-        prefix && button('Undo last change…', () => show(rollback([prefix], null, done))),
+        prefix && button('Undo last change…', () => show(rollback([prefix], null))),
         session.state.isEditing && [
-          button('New key', () => show(newKey(prefix, done))),
+          button('New key', () => show(newKey(prefix))),
           h(
             'label',
             { class: 'button' },
             'Import…',
             h('input', { type: 'file', class: 'visually-hidden', onchange: chooseFile }),
           ),
-          prefix && button('Delete all…', () => show(deletion(prefix, done)), { class: 'danger' }),
+          prefix && button('Delete all…', () => show(deletion(prefix)), { class: 'danger' }),
         ],
       ),
       tabs(
@@ -200,7 +188,6 @@ export function prefixPanel(prefix, { revision, onChanged }) {
         select,
         { changes: changesTab, deleted: deletedTab, space: spaceTab, live: () => live.view(), compare: compareTab }[tab](),
       ),
-      open?.view(),
     ],
   };
 }
@@ -252,57 +239,22 @@ function liveChanges(prefix, revision) {
   };
 }
 
-/** Returns the dialog that creates a key. */
-function newKey(prefix, close) {
-  let error = null;
-  let hasValue = false;
-  const submit = async (event) => {
-    event.preventDefault();
-    const { key, value } = event.currentTarget.elements;
-    const name = encode(key.value);
-    try {
-      const revision = await edit.put(name, encode(value.value), '0');
-      if (revision) {
-        announce(`Created ${plain(name, 80)}`);
-        close(true);
-        location.hash = `#/keys/${toAddress(name)}`;
-        return;
-      }
-      error = 'This key already exists. Open it to change its value.';
-    } catch (failure) {
-      error = outcomeText(failure, 'created');
-    }
-    redraw();
-  };
+/** Returns the change that creates a key. */
+function newKey(prefix) {
   return {
-    isUnsaved: () => hasValue,
-    view: () =>
-      dialog(
-        'New key',
-        () => close(false),
-        h(
-          'form',
-          {
-            class: 'login',
-            onsubmit: submit,
-            oninput: (event) => (hasValue = event.currentTarget.elements.value.value !== ''),
-          },
-          field(
-            'Key',
-            h('input', {
-              name: 'key',
-              class: 'mono',
-              required: true,
-              spellcheck: 'false',
-              autocapitalize: 'off',
-              autofocus: true,
-              created: (node) => (node.value = decode(prefix) ?? ''),
-            }),
-          ),
-          field('Value', h('textarea', { name: 'value', class: 'mono', rows: 8, spellcheck: 'false' })),
-          error && h('p', { class: 'notice critical', role: 'alert' }, error),
-          h('button', { type: 'submit', class: 'primary' }, 'Create'),
-        ),
-      ),
+    title: 'New key',
+    action: 'Create',
+    done: 'created',
+    fields: [
+      { name: 'key', label: 'Key', initial: decode(prefix) ?? '', isData: true },
+      { name: 'value', label: 'Value', rows: 8, isData: true, isOptional: true },
+    ],
+    effect: () => ({ lines: [] }),
+    async run({ key, value }) {
+      const name = encode(key);
+      if (!(await edit.put(name, encode(value), '0'))) throw new Error('this key already exists. Open it to change its value');
+      location.hash = `#/keys/${toAddress(name)}`;
+      return `Created ${plain(name, 80)}`;
+    },
   };
 }
