@@ -35,6 +35,22 @@ macro_rules! calls {
     };
 }
 
+impl Client {
+    /// Like [`Client::user_get`], and also returns whether the user has no password. etcd does not report that.
+    #[doc(hidden)]
+    pub async fn user_get_with_login(
+        &self,
+        request: AuthUserGetRequest,
+    ) -> Result<(AuthUserGetResponse, bool)> {
+        self.unary(Retry::Idempotent, request, |channel, request| async move {
+            let response = AuthClient::new(channel).user_get(request).await?;
+            let has_no_password = response.metadata().contains_key("quorate-no-password");
+            Ok(response.map(|user| (user, has_no_password)))
+        })
+        .await
+    }
+}
+
 calls! {
     KvClient {
         /// Reads keys.

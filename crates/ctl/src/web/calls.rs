@@ -34,6 +34,7 @@ pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Re
         }};
     }
     Ok(match path {
+        "auth/enable" => unary!(auth_enable),
         "auth/role/add" => unary!(role_add),
         "auth/role/delete" => unary!(role_delete),
         "auth/role/get" => unary!(role_get),
@@ -43,7 +44,12 @@ pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Re
         "auth/user/add" => unary!(user_add),
         "auth/user/changepw" => unary!(user_change_password),
         "auth/user/delete" => unary!(user_delete),
-        "auth/user/get" => unary!(user_get),
+        "auth/user/get" => {
+            let (user, has_no_password) = client.user_get_with_login(codec.parse(body)?).await?;
+            let mut user = codec.print(&user)?;
+            user["no_password"] = has_no_password.into();
+            Reply::Whole(user.to_string())
+        }
         "auth/user/grant" => unary!(user_grant_role),
         "auth/user/list" => unary!(user_list),
         "auth/user/revoke" => unary!(user_revoke_role),

@@ -164,6 +164,13 @@ impl AuthSnapshot {
         self.users.get(user).is_some_and(|account| account.is_root)
     }
 
+    /// Returns whether the user exists, and can only log in with a client certificate.
+    pub fn has_no_password(&self, user: &str) -> bool {
+        self.users
+            .get(user)
+            .is_some_and(|account| account.has_no_password())
+    }
+
     /// Returns a hash that matches no password, to verify for the unknown user `name`. Otherwise the response time would
     /// reveal which users exist. Its cost is that of the next user's hash, so that unknown users take as long as known
     /// ones even if the costs differ.

@@ -1,6 +1,7 @@
-//! Converts the headers of an HTTP request to the metadata of a gRPC call.
+//! Converts between the headers of HTTP and the metadata of a gRPC call.
 
 use super::schema::Schema;
+use crate::services::auth::NO_PASSWORD;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, header};
 
 /// Headers that are passed on unchanged.
@@ -19,6 +20,12 @@ const RESERVED: &[&str] = &[
     "grpc-accept-encoding",
     "content-length",
 ];
+
+/// Returns the metadata of a response that JSON clients get as a header.
+pub(super) fn response(metadata: &HeaderMap) -> Option<(HeaderName, HeaderValue)> {
+    let value = metadata.get(NO_PASSWORD)?;
+    Some((HeaderName::from_static(NO_PASSWORD), value.clone()))
+}
 
 /// Builds the gRPC request for an HTTP request.
 pub(super) fn request<B>(schema: &Schema, headers: &HeaderMap, body: B) -> Request<B> {

@@ -88,6 +88,7 @@ async fn unary(
     let permit = charged(connection, call_permit(&connection.rpc_thread)).await?;
     let response = rpc::call(connection, request).await;
     let outcome = response.body().outcome();
+    let headers = metadata::response(response.headers());
     let mut messages = MessageReader::new(response, None)?;
     let message = messages
         .next()
@@ -104,6 +105,7 @@ async fn unary(
     let Some(rest) = rest else {
         let is_charged = first.len() >= admission::memory::SMALL_BYTES;
         let mut response = message::body(StatusCode::OK, JSON, first);
+        response.headers_mut().extend(headers);
         if is_charged {
             response.extensions_mut().insert(Charged);
         }
@@ -115,7 +117,9 @@ async fn unary(
             None => Ok(None),
         }
     });
-    Ok(chunked(streams::once(async { Ok(first) }).chain(rest)))
+    let mut response = chunked(streams::once(async { Ok(first) }).chain(rest));
+    response.headers_mut().extend(headers);
+    Ok(response)
 }
 
 async fn streaming(

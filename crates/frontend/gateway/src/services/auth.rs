@@ -14,7 +14,11 @@ use api::etcdserverpb::auth_server;
 use model::pb::etcdserverpb as pb;
 use model::{Rejection, Request as Command};
 use std::sync::Arc;
+use tonic::metadata::MetadataValue;
 use tonic::{Request, Response, Status, async_trait};
+
+/// Metadata in the response to `UserGet` for a user without a password. etcd's message has no field for that.
+pub(crate) const NO_PASSWORD: &str = "quorate-no-password";
 
 pub(crate) struct Auth(pub Arc<Shared>);
 
@@ -30,6 +34,20 @@ impl Auth {
         let bytes = self.0.node.auth().response_bytes(&command);
         let _charge = lists::reserve(memory, bytes).await?;
         self.0.node.propose(command, &caller).await.map_err(status)
+    }
+
+    /// Rejects a new password for a user who can't have one. etcd reports success and drops the password. Applying the
+    /// request has to stay that way, because all members of a mixed cluster must get the same result.
+    async fn require_password_user(&self, name: &str) -> Result<(), Status> {
+        // Another member may just have added the user.
+        self.0.node.read_barrier().await.map_err(status)?;
+        match self.0.node.auth().has_no_password(name) {
+            false => Ok(()),
+            true => Err(Status::invalid_argument(
+                "this user was added without a password, and can only log in with a client certificate. \
+                 Add another user with a password, and grant it the same roles",
+            )),
+        }
     }
 }
 
@@ -92,6 +110,18 @@ macro_rules! commands {
                 respond!(self, request, AuthUserAdd)
             }
 
+            async fn user_get(
+                &self,
+                request: Request<pb::AuthUserGetRequest>,
+            ) -> Result<Response<pb::AuthUserGetResponse>, Status> {
+                let name = request.get_ref().name.clone();
+                let mut response = respond!(self, request, AuthUserGet)?;
+                if self.0.node.auth().has_no_password(&name) {
+                    response.metadata_mut().insert(NO_PASSWORD, MetadataValue::from_static("true"));
+                }
+                Ok(response)
+            }
+
             async fn user_change_password(
                 &self,
                 mut request: Request<pb::AuthUserChangePasswordRequest>,
@@ -99,6 +129,7 @@ macro_rules! commands {
                 // Checked before hashing, because hashing passwords is an easy way to exhaust the CPU.
                 self.0.root_caller(&request).await?;
                 let user = request.get_mut();
+                self.require_password_user(&user.name).await?;
                 let password = std::mem::take(&mut user.password);
                 if !password.is_empty() {
                     user.hashed_password = self.0.node.hash_password(password).await.map_err(status)?;
@@ -113,7 +144,6 @@ commands! {
     auth_enable(AuthEnableRequest) -> AuthEnableResponse is AuthEnable;
     auth_disable(AuthDisableRequest) -> AuthDisableResponse is AuthDisable;
     auth_status(AuthStatusRequest) -> AuthStatusResponse is AuthStatus;
-    user_get(AuthUserGetRequest) -> AuthUserGetResponse is AuthUserGet;
     user_list(AuthUserListRequest) -> AuthUserListResponse is AuthUserList;
     user_delete(AuthUserDeleteRequest) -> AuthUserDeleteResponse is AuthUserDelete;
     user_grant_role(AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse is AuthUserGrantRole;

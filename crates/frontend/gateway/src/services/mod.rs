@@ -1,6 +1,6 @@
 //! gRPC handlers. Each translates a request to calls of the node, and the result to a response.
 
-mod auth;
+pub(crate) mod auth;
 mod cluster;
 mod console;
 mod election;

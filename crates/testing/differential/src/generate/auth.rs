@@ -6,6 +6,8 @@ use model::pb::authpb::{Permission, UserAddOptions};
 use model::pb::etcdserverpb::*;
 
 const USERS: &[&str] = &["root", "alice", "bob", "carol"];
+/// The only user who may lack a password. Quorate refuses to change such a password, whereas etcd drops the new one.
+const MAY_LACK_PASSWORD: &str = "carol";
 const ROLES: &[&str] = &["root", "readers", "writers", "owners"];
 
 /// Returns the user who sends the next request. `nobody` does not exist, and so has no valid token.
@@ -160,7 +162,7 @@ fn as_root_or_sender(mut steps: Vec<Step>, rng: &mut SeededRng) -> Vec<Step> {
 /// Returns a user with an unusual combination of password, invalid hash and options.
 fn unusual_user(rng: &mut SeededRng) -> Step {
     let name = user(rng);
-    let no_password = rng.one_in(2);
+    let no_password = rng.one_in(2) && name == MAY_LACK_PASSWORD;
     let request = AuthUserAddRequest {
         password: if rng.one_in(2) {
             password(&name)
@@ -179,7 +181,7 @@ fn unusual_user(rng: &mut SeededRng) -> Step {
 }
 
 fn change_password(rng: &mut SeededRng) -> Step {
-    let name = user(rng);
+    let name = user(rng).replace(MAY_LACK_PASSWORD, "bob");
     let request = AuthUserChangePasswordRequest {
         password: if rng.one_in(8) {
             String::new()
