@@ -75,13 +75,18 @@ fn redirects(book: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Copies files without their one-line JSDoc comments, which only the type checker needs. Line numbers stay the same.
+/// Copies files without their JSDoc comments, which browsers don't need. Line numbers stay the same.
 fn copy_without_docs(path: &Path, out: &Path) -> std::io::Result<()> {
     if path.is_dir() {
         std::fs::create_dir_all(out.join(path))?;
         return std::fs::read_dir(path)?.try_for_each(|entry| copy_without_docs(&entry?.path(), out));
     }
-    let is_doc = |line: &str| line.starts_with("/** ") && line.find("*/") == Some(line.len() - 2);
+    let mut in_block = false;
+    let mut is_doc = |line: &str| {
+        let was_in_block = in_block;
+        in_block = line == "/**" || in_block && line != "*/";
+        was_in_block || in_block || line.starts_with("/** ") && line.find("*/") == Some(line.len() - 2)
+    };
     let text = String::from_utf8_lossy(&std::fs::read(path)?).into_owned();
     let lines = text
         .split_inclusive('\n')
