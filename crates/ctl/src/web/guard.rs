@@ -2,8 +2,20 @@
 //!
 //! Other users of the machine and other web pages can reach the port, but do not know the secret in the path. A cookie
 //! would not do: browsers send it to all ports of a host. The headers are checked too, in case the address has leaked.
+//!
+//! The page moves the secret from its address to the browser's storage, so that a copied link does not have it. The files
+//! of the console are therefore served without the secret too. They are the same for everyone.
 
 use http::{HeaderMap, header};
+
+/// What a request may get.
+#[derive(PartialEq, Debug)]
+pub enum Admitted<'a> {
+    /// Everything. This is the path after the secret.
+    Owner(&'a str),
+    /// Only this file of the console.
+    File(&'a str),
+}
 
 /// The check of one server.
 pub struct Guard {
@@ -23,8 +35,8 @@ impl Guard {
         &self.secret
     }
 
-    /// Returns the path after the secret, if the request is admitted.
-    pub fn admit<'a>(&self, path: &'a str, headers: &HeaderMap) -> Option<&'a str> {
+    /// Returns `None` for a request that is not admitted.
+    pub fn admit<'a>(&self, path: &'a str, headers: &HeaderMap) -> Option<Admitted<'a>> {
         let (secret, rest) = path.strip_prefix('/')?.split_once('/')?;
         let host = headers.get(header::HOST)?.to_str().ok()?;
         // Any port, because an SSH tunnel can change it. Another name may have been rebound by another site.
@@ -32,7 +44,11 @@ impl Guard {
         let is_local = matches!(name, "127.0.0.1" | "localhost" | "[::1]");
         let origin = headers.get(header::ORIGIN);
         let is_own_page = origin.is_none_or(|origin| *origin == format!("http://{host}"));
-        (self.is_secret(secret) && is_local && is_own_page).then_some(rest)
+        let admitted = match secret {
+            "console" => Some(Admitted::File(rest)),
+            _ => self.is_secret(secret).then_some(Admitted::Owner(rest)),
+        };
+        admitted.filter(|_| is_local && is_own_page)
     }
 
     /// Compares in a time that does not tell how many characters are right.
@@ -53,10 +69,15 @@ mod tests {
         let admit = |path: &str, host: &str, origin: Option<&str>| {
             let mut headers = HeaderMap::from_iter([(header::HOST, host.parse().unwrap())]);
             headers.extend(origin.map(|origin| (header::ORIGIN, origin.parse().unwrap())));
-            guard.admit(path, &headers).map(str::to_owned)
+            guard
+                .admit(path, &headers)
+                .map(|admitted| format!("{admitted:?}"))
         };
         let path = format!("/{}/v3/kv/txn", guard.secret());
-        assert_eq!(admit(&path, "127.0.0.1:80", None).unwrap(), "v3/kv/txn");
+        assert_eq!(
+            admit(&path, "127.0.0.1:80", None).unwrap(),
+            r#"Owner("v3/kv/txn")"#
+        );
         assert!(admit(&path, "localhost:81", Some("http://localhost:81")).is_some());
         for origin in ["http://localhost:82", "https://other.example", "null"] {
             assert_eq!(admit(&path, "localhost:81", Some(origin)), None);
@@ -65,6 +86,11 @@ mod tests {
         for wrong in ["", "ab", &"ab".repeat(17), &"ac".repeat(16)] {
             assert_eq!(admit(&format!("/{wrong}/v3/kv/txn"), "127.0.0.1:80", None), None);
         }
-        assert_eq!(admit("/console/", "127.0.0.1:80", None), None);
+        assert_eq!(admit("/v3/kv/txn", "127.0.0.1:80", None), None);
+        assert_eq!(
+            admit("/console/v3/kv/txn", "127.0.0.1:80", None).unwrap(),
+            r#"File("v3/kv/txn")"#
+        );
+        assert_eq!(admit("/console/", "other.example:80", None), None);
     }
 }

@@ -93,7 +93,13 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let address = listener.local_addr().map_err(Failure::io)?;
     let url = format!("http://{address}/{}/console/", guard.secret());
     let plain = Plain::new(client.clone(), context.options());
-    let server = Arc::new(Server::new(client, plain, has_service, guard, context.user())?);
+    let server = Arc::new(Server::new(
+        client,
+        plain,
+        has_service,
+        guard,
+        user(context).as_deref(),
+    )?);
     let mut terminate = signal(SignalKind::terminate()).map_err(Failure::io)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::io)?;
     print_line(&url)?;
@@ -125,6 +131,16 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             .serve_connection(TokioIo::new(stream), service);
         tokio::spawn(connection.with_upgrades());
     }
+}
+
+/// Returns the user that the cluster takes this client for. A token or password has priority over the certificate.
+fn user(context: &Context) -> Option<String> {
+    let options = context.options();
+    if context.user().is_some() || options.token.is_some() {
+        return context.user().map(str::to_owned);
+    }
+    let (certificate, _) = options.tls?.identity?;
+    tls::Certificate::load(&certificate).ok()?.common_name
 }
 
 /// Starts the browser with a private file that leads to the address. Other users can read the arguments of a process.

@@ -1,7 +1,7 @@
 //! Responses to the requests of the browser.
 
 use super::calls::{Reply, call};
-use super::guard::Guard;
+use super::guard::{Admitted, Guard};
 use super::json::{CallError, Codec, INVALID_ARGUMENT, UNIMPLEMENTED};
 use super::plain::Plain;
 use super::watch;
@@ -24,6 +24,7 @@ type Body = UnsyncBoxBody<Bytes, Infallible>;
 /// Largest request: more than the largest one that a member accepts by default, in base64.
 const REQUEST_BYTES_MAX: usize = 16 << 20;
 
+const HTML: &str = "text/html; charset=utf-8";
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 
@@ -61,9 +62,11 @@ impl Server {
 
     /// Returns the response to a request.
     pub async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
-        let path = self.guard.admit(request.uri().path(), request.headers());
-        let mut response = match path.map(str::to_owned) {
-            Some(path) => self.route(&path, request).await,
+        let path = request.uri().path().to_owned();
+        let mut response = match self.guard.admit(&path, request.headers()) {
+            Some(Admitted::Owner(path)) => self.route(path, request).await,
+            Some(Admitted::File("")) => whole(StatusCode::OK, HTML, console_ui::index_with_login("")),
+            Some(Admitted::File(name)) => file(name),
             None => {
                 let reason = "Open the whole address that 'quoratectl console' printed.\n";
                 whole(StatusCode::FORBIDDEN, TEXT, reason)
@@ -80,13 +83,8 @@ impl Server {
 
     async fn route(&self, path: &str, request: Request<Incoming>) -> Response<Body> {
         match (request.method(), path.split_once('/')) {
-            (&Method::GET, Some(("console", ""))) => {
-                whole(StatusCode::OK, "text/html; charset=utf-8", self.index.clone())
-            }
-            (&Method::GET, Some(("console", file))) => match console_ui::find(file) {
-                Some(page) => whole(StatusCode::OK, page.content_type, page.content.into_owned()),
-                None => not_found(),
-            },
+            (&Method::GET, Some(("console", ""))) => whole(StatusCode::OK, HTML, self.index.clone()),
+            (&Method::GET, Some(("console", name))) => file(name),
             (&Method::GET, Some(("v3", "watch"))) => self.upgrade(request),
             (&Method::POST, Some(("v3", method))) => self.respond(method, request).await,
             _ => not_found(),
@@ -146,6 +144,13 @@ impl Server {
             }
             Err(error) => whole(StatusCode::BAD_REQUEST, TEXT, error.to_string()),
         }
+    }
+}
+
+fn file(name: &str) -> Response<Body> {
+    match console_ui::find(name) {
+        Some(page) => whole(StatusCode::OK, page.content_type, page.content.into_owned()),
+        None => not_found(),
     }
 }
 

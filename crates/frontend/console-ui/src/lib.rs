@@ -47,6 +47,7 @@ macro_rules! files {
 
 files! {
     "accounts.js",
+    "address.js",
     "age.js",
     "api.js",
     "attribution.js",

@@ -1,16 +1,15 @@
 // Requests to the member that served this page, through its JSON API.
 
-import { Failure, NeedsQuorum } from './failure.js';
+import { BASE } from './address.js';
+import { Code, Failure, NeedsQuorum } from './failure.js';
 import * as connection from './connection.js';
 import * as session from './session.js';
 
 const TIMEOUT_MS = 10_000;
 const IMPORT_TIMEOUT_MS = 60_000;
 
-// Relative to this file, so that the console also works behind a proxy that serves the member under another path.
-export const BASE = new URL('../../v3/', import.meta.url);
-
-let isLocal = false;
+/** `null` until the first overview of a login. */
+let isLocal = null;
 
 /**
  * Selects whether the console's queries return the state of this member without asking the others. It may be outdated,
@@ -20,9 +19,9 @@ export function setLocal(value) {
   isLocal = value;
 }
 
-/** Sends a request that can be repeated. Waits, and repeats it, while the member is unavailable or needs a login. */
+/** Sends a request that can be repeated. Waits, and repeats it, while the member is unavailable. */
 export async function read(path, body, signal) {
-  return repeat(path, () => once(path, body, signal), signal);
+  return repeat(() => once(path, body, signal), signal);
 }
 
 /**
@@ -30,17 +29,13 @@ export async function read(path, body, signal) {
  * `not-applied`, `applied` or `unknown`, or none if nothing was sent.
  */
 export async function write(path, body, signal) {
-  for (;;) {
-    const { token } = session.state;
-    try {
-      return await once(path, body, signal);
-    } catch (failure) {
-      // A request without a valid token was not executed.
-      failure.outcome ??= failure.needsLogin || failure.blamesRequest ? 'not-applied' : 'unknown';
-      if (failure.isTemporary) dispatchEvent(new Event('outage'));
-      if (!failure.needsLogin) throw failure;
-      await login(path, failure, token);
-    }
+  try {
+    return await once(path, body, signal);
+  } catch (failure) {
+    // A request without a valid token was not executed.
+    failure.outcome ??= failure.needsLogin || failure.blamesRequest ? 'not-applied' : 'unknown';
+    if (failure.isTemporary) dispatchEvent(new Event('outage'));
+    throw failure;
   }
 }
 
@@ -49,7 +44,7 @@ export async function write(path, body, signal) {
  * but only until the first response: the caller continues an interrupted stream with its cursor.
  */
 export async function stream(path, body, signal, receive) {
-  const response = await repeat(path, () => send(path, body, signal), signal);
+  const response = await repeat(() => send(path, body, signal), signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   for (;;) {
@@ -72,18 +67,23 @@ export async function stream(path, body, signal, receive) {
   }
 }
 
-function login(path, failure, token) {
-  if (isLocal && session.hasStatusToken() && path !== 'console/overview') {
-    return Promise.reject(new NeedsQuorum());
+/** Ends the login if the failure of a request with this token means that. Returns the failure to report. */
+export function checkLogin(path, failure, token) {
+  if (!failure.needsLogin || token !== session.state.token) return failure;
+  if (isLocal !== false && session.hasStatusToken() && path !== 'console/overview') {
+    return Object.assign(new NeedsQuorum(), { outcome: 'not-applied' });
   }
-  return session.login(failure, token);
+  // `quoratectl console` replaces its token with the next request.
+  if (session.isFixed && failure.isStaleToken) return failure;
+  isLocal = null;
+  session.end(failure);
+  return failure;
 }
 
 /** Reports each failure that it waits for as an event `obstacle` of the signal. */
-async function repeat(path, attempt, signal) {
+async function repeat(attempt, signal) {
   for (;;) {
     signal?.throwIfAborted();
-    const { token } = session.state;
     try {
       const result = await attempt();
       connection.restored();
@@ -92,8 +92,7 @@ async function repeat(path, attempt, signal) {
       if (signal?.aborted || !(failure instanceof Failure)) throw failure;
       signal?.dispatchEvent(new CustomEvent('obstacle', { detail: failure }));
       if (failure.isTemporary) dispatchEvent(new Event('outage'));
-      if (failure.needsLogin) await login(path, failure, token);
-      else if (failure.code === null) await connection.lost(failure);
+      if (failure.code === null) await connection.lost(failure);
       else if (failure.isTemporary) await connection.unavailable(failure);
       else throw failure;
     }
@@ -104,7 +103,9 @@ async function repeat(path, attempt, signal) {
 export async function once(path, body, signal) {
   const response = await send(path, body, signal);
   try {
-    return await response.json();
+    const result = await response.json();
+    // etcd's message for a user has no such field.
+    return response.headers.has('quorate-no-password') ? { ...result, no_password: true } : result;
   } catch (error) {
     throw signal?.aborted ? error : new Failure(null, 'the response was interrupted');
   }
@@ -112,8 +113,11 @@ export async function once(path, body, signal) {
 
 async function send(path, body, signal) {
   const headers = { 'Content-Type': 'application/json' };
-  if (session.state.token) headers.Authorization = session.state.token;
-  if (path === 'auth/authenticate') headers['Grpc-Metadata-Quorate-Status-Login'] = 'true';
+  const { token, rejection } = session.state;
+  const isLogin = path === 'auth/authenticate';
+  if (isLogin) headers['Grpc-Metadata-Quorate-Status-Login'] = 'true';
+  else if (rejection) throw new Failure(Code.unauthenticated, rejection.message);
+  else if (token) headers.Authorization = token;
   const timeout = new AbortController();
   const limit = path === 'console/preview-import' ? IMPORT_TIMEOUT_MS : TIMEOUT_MS;
   const timer = setTimeout(() => timeout.abort(), limit);
@@ -135,7 +139,7 @@ async function send(path, body, signal) {
   if (response.ok) return response;
   const failure = failureOf(response.status, await response.text().catch(() => ''));
   failure.outcome = response.headers.get('quorate-outcome') ?? undefined;
-  throw failure;
+  throw isLogin ? failure : checkLogin(path, failure, token);
 }
 
 function failureOf(status, text) {
@@ -145,7 +149,7 @@ function failureOf(status, text) {
     return new Failure(error.code ?? 2, error.message);
   } catch {
     // A proxy, or a check before the JSON API.
-    const code = { 401: 16, 404: 12, 502: 14, 503: 14, 504: 14 }[status] ?? 2;
+    const code = { 401: 16, 403: session.isFixed ? 16 : 2, 404: 12, 502: 14, 503: 14, 504: 14 }[status] ?? 2;
     return new Failure(code, text.trim().slice(0, 500) || `HTTP status ${status}`);
   }
 }

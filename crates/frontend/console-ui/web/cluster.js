@@ -4,6 +4,7 @@ import * as api from './api.js';
 import { redraw } from './dom.js';
 import { keepMemberSamples } from './membercharts.js';
 import { resource } from './resource.js';
+import * as session from './session.js';
 
 const FAST_MS = 2000;
 const SLOW_MS = 10_000;
@@ -81,6 +82,12 @@ let oldTimer = null;
 
 /** Starts the requests. They pause while the page is hidden. */
 export function start() {
+  session.whenEnded(() => {
+    overview.close();
+    latestEvents = [];
+    oldAt = Infinity;
+  });
+  session.whenBegun(poll);
   // Another request has failed, so the verdict must not wait for its interval.
   addEventListener('outage', () => {
     if (overview.isLoading || document.hidden || Date.now() - overview.loadedAt < FAST_MS) return;
@@ -106,6 +113,7 @@ export function setFast(isFast) {
 
 async function poll() {
   clearTimeout(timer);
+  if (session.state.rejection) return;
   const started = performance.now();
   await overview.reload();
   clearTimeout(timer);

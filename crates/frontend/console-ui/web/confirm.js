@@ -116,7 +116,7 @@ export function confirmChange(change, reload = shown?.reload ?? redraw) {
     const now = !isDone && !runner.isRunning && effect();
     if (!now || now.refusal || now.action === null) return;
     await runner.run(attempt);
-    reload();
+    if (!session.state.rejection) reload();
   }
 
   function buttons(/** @type {Effect | null} */ now) {

@@ -29,15 +29,23 @@ export class Failure extends Error {
 
   /** Whether the request needs a login, or a new one. */
   get needsLogin() {
-    return (
-      this.code === Code.unauthenticated ||
-      /user name is empty|invalid auth token|revision of auth store is old/.test(this.message)
-    );
+    // The last one is the login of `quoratectl console`, after a change of its password.
+    return this.code === Code.unauthenticated || this.isStaleToken || /user name is empty|authentication failed/.test(this.message);
+  }
+
+  /** Whether the token has expired or was revoked. */
+  get isStaleToken() {
+    return /invalid auth token|revision of auth store is old/.test(this.message);
   }
 
   /** Whether the request was rejected before it could change anything. */
   get blamesRequest() {
     return [Code.invalidArgument, Code.permissionDenied, Code.unimplemented].includes(this.code);
+  }
+
+  /** A canceled watch has only the message. */
+  get isDenied() {
+    return this.code === Code.permissionDenied || /permission denied/.test(this.message);
   }
 
   get isCompacted() {
@@ -65,7 +73,7 @@ export function explain(failure) {
     return { title: 'Something went wrong on this page', text: 'Reload the page. If it happens again, please report it.', detail };
   }
   if (failure.needsLogin && 'login' in document.body.dataset) {
-    const text = 'This cluster requires authentication. Start “quoratectl console” again with --user.';
+    const text = 'Start “quoratectl console” again with a valid --user or --cert, and open the address that it prints.';
     return { title: 'The login is missing or has expired', text, detail };
   }
   if (failure.needsLogin) {

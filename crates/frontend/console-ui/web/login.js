@@ -5,11 +5,11 @@ import * as session from './session.js';
 import { dialog, field } from './ui.js';
 
 export function loginDialog() {
-  const { request, error, isBusy, user } = session.state;
-  const isExpired = /invalid auth token|revision of auth store is old/.test(request.message) && user;
+  const { rejection, error, isBusy, user } = session.state;
+  const isExpired = rejection.isStaleToken && user;
   const again = session.hasStatusToken()
     ? 'No quorum has confirmed your login. Log in again to continue.'
-    : 'Your login has expired, or users and roles have changed. Log in again to pick up where you left off.';
+    : 'Your login has expired, or users and roles have changed. Log in as the same user to keep what you have typed.';
   const reason = isExpired
     ? again
     : 'Enter your username and password for this cluster. You will only see the keys that you can read.';

@@ -1,6 +1,5 @@
 // Entry point: the frame around the pages, their addresses, and the keys that work everywhere.
 
-import * as api from './api.js';
 import * as cluster from './cluster.js';
 import { closeConfirmation, confirmationView, hasTypedText, mayDiscard } from './confirm.js';
 import * as connection from './connection.js';
@@ -11,6 +10,7 @@ import { outageNotice } from './outage.js';
 import { isChanging } from './outcome.js';
 import { accessPage } from './pages/access.js';
 import { eventsPage } from './pages/events.js';
+import { discardDraft, hasDraft } from './pages/key.js';
 import { keysPage } from './pages/keys.js';
 import { leasesPage } from './pages/leases.js';
 import { loadPage } from './pages/load.js';
@@ -21,9 +21,9 @@ import { servicesPage } from './pages/services.js';
 import * as session from './session.js';
 import { settings, setTheme, THEMES } from './settings.js';
 import { shortcuts, shortcutsDialog } from './shortcuts.js';
-import { announce, badge, button, icon, iconButton, messageView } from './ui.js';
+import { announce, badge, button, failureView, icon, iconButton, messageView } from './ui.js';
 
-// Each page has `open(address)`, `close()` and `view()`, and can have `isUnsaved()`.
+// Each page has `open(address)`, `close()` and `view()`. A closed page has no data, requests or watches.
 const PAGES = {
   overview: { title: 'Overview', page: overviewPage },
   keys: { title: 'Keys', page: keysPage },
@@ -41,10 +41,14 @@ let isHelpOpen = false;
 let shownHash = null;
 /** Position of the shown address in the browser's history. */
 let shownPosition = -1;
-let certificateLogin = '';
 
 function isUnsaved() {
-  return hasTypedText() || Boolean(current && PAGES[current].page.isUnsaved?.());
+  return hasTypedText() || hasDraft();
+}
+
+function discardUnsaved() {
+  closeConfirmation();
+  discardDraft();
 }
 
 function mayLeave() {
@@ -65,8 +69,8 @@ function route() {
   shownPosition = position;
   if (location.hash === shownHash) return;
   shownHash = location.hash;
-  closeConfirmation();
-  const [, name, ...rest] = location.hash.split('/');
+  discardUnsaved();
+  const [, name] = shownHash.split('/');
   const next = name in PAGES ? name : 'overview';
   if (next !== current) {
     if (current) PAGES[current].page.close();
@@ -82,8 +86,24 @@ function route() {
       });
     }
   }
-  PAGES[next].page.open(rest.join('/'));
+  openPage();
+}
+
+function openPage() {
+  if (!session.state.rejection) PAGES[current].page.open(shownHash.split('/').slice(2).join('/'));
   redraw();
+}
+
+/** Only typed text and the outcome of a running change outlast a login. They stay hidden until the same user is back. */
+function endLogin() {
+  PAGES[current].page.close();
+  if (!isChanging() && !hasTypedText()) closeConfirmation();
+  announce('');
+}
+
+function beginLogin(isSameUser) {
+  if (!isSameUser) discardUnsaved();
+  openPage();
 }
 
 function navigation() {
@@ -133,10 +153,9 @@ function logo() {
 }
 
 function header() {
-  const { user, isEditing } = session.state;
+  const { isEditing, rejection } = session.state;
   const member = cluster.ownMember();
   const { loadedAt } = cluster.overview;
-  const needsUser = cluster.overview.data?.auth_enabled;
   return h(
     'header',
     {},
@@ -153,37 +172,29 @@ function header() {
     h(
       'label',
       { class: `switch${isEditing ? ' on' : ''}`, title: 'The console is read-only until you turn on editing' },
-      h('input', { type: 'checkbox', role: 'switch', checked: isEditing, onchange: toggleEditing }),
+      h('input', { type: 'checkbox', role: 'switch', checked: isEditing, disabled: Boolean(rejection), onchange: toggleEditing }),
       'Editing',
     ),
-    session.isFixed ? fixedLogin(user, needsUser) : loginButton(user, needsUser),
+    loginView(),
     iconButton('theme', `Theme: ${settings.theme}`, nextTheme),
     iconButton('help', 'Keyboard shortcuts', toggleHelp, { class: 'icon-button desktop' }),
   );
 }
 
-/** `quoratectl console` passes on no name for a certificate login. Only the `root` role may list the users. */
-function fixedLogin(user, needsUser) {
-  if (!user && needsUser && !certificateLogin) {
-    certificateLogin = 'certificate';
-    api.read('auth/user/list').then(() => (certificateLogin = 'root (certificate)'), () => {}).then(redraw);
-  }
-  const name = user || (needsUser && certificateLogin);
-  return name && h('span', { class: 'muted user' }, name);
-}
-
-function loginButton(user, needsUser) {
-  if (user) return button(h('span', {}, 'Log out ', h('b', {}, user)), logout, { class: 'quiet' });
-  return needsUser && button('Log in', session.open, { class: 'quiet' });
-}
-
-function logout() {
-  session.logout();
-  // Also removes everything that this user has seen.
-  location.reload();
+function loginView() {
+  const { user, rejection } = session.state;
+  if (session.isFixed) return user && cluster.overview.data?.auth_enabled && h('span', { class: 'muted user' }, user);
+  if (rejection) return button('Log in', session.open, { class: 'quiet' });
+  const logout = () => {
+    if (!mayLeave()) return;
+    discardUnsaved();
+    session.logout();
+  };
+  return user && button(h('span', { class: 'user' }, 'Log out ', h('b', {}, user)), logout, { class: 'quiet' });
 }
 
 function toggleEditing() {
+  if (session.state.rejection) return;
   session.state.isEditing = !session.state.isEditing;
   if (!session.state.isEditing && !isChanging() && !hasTypedText()) closeConfirmation();
   announce(session.state.isEditing ? 'Editing is on' : 'Editing is off');
@@ -199,7 +210,13 @@ function toggleHelp() {
   redraw();
 }
 
+function pageView() {
+  const kind = `page page-${current}${isOld() && !cluster.overview.failure ? ' old' : ''}`;
+  return [outageNotice(current === 'overview'), h('div', { class: kind, key: current }, PAGES[current].page.view())];
+}
+
 function app() {
+  const { rejection, isFormOpen } = session.state;
   return h(
     'div',
     { class: 'frame' },
@@ -209,10 +226,9 @@ function app() {
     h(
       'main',
       { id: 'main', tabindex: -1, 'aria-label': PAGES[current].title },
-      outageNotice(current === 'overview'),
-      h('div', { class: `page page-${current}${isOld() && !cluster.overview.failure ? ' old' : ''}`, key: current }, PAGES[current].page.view()),
+      rejection ? [h('h1', {}, PAGES[current].title), failureView(rejection)] : pageView(),
     ),
-    h('div', {}, confirmationView(), session.state.request && loginDialog(), isHelpOpen && shortcutsDialog(toggleHelp)),
+    h('div', {}, !rejection && confirmationView(), isFormOpen && loginDialog(), isHelpOpen && shortcutsDialog(toggleHelp)),
     messageView(),
   );
 }
@@ -224,6 +240,8 @@ function skip(event) {
 }
 
 connection.whenRestored(() => announce('The member is responding again'));
+session.whenEnded(endLogin);
+session.whenBegun(beginLogin);
 shortcuts({ toggleHelp, toggleEditing });
 setTheme(settings.theme);
 addEventListener('hashchange', route);

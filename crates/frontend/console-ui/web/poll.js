@@ -27,8 +27,6 @@ export function polled(load, interval) {
   source.close = () => {
     round++;
     close();
-    source.data = undefined;
-    source.failure = null;
   };
   return source;
 }

@@ -5,6 +5,7 @@ import { redraw } from './dom.js';
 /**
  * Returns a resource. `load(signal)` returns a promise. `reload` keeps the old data until the new arrives, and cancels
  * a running request. `loadedAt` is the time of the data, and `obstacle` the failure that a running request waits for.
+ * `close` discards the data, which the next user must not see.
  */
 export function resource(load) {
   let controller = null;
@@ -41,6 +42,7 @@ export function resource(load) {
     close() {
       controller?.abort();
       controller = null;
+      Object.assign(self, { data: undefined, failure: null, obstacle: null, isLoading: false, loadedAt: 0 });
     },
   };
   return self;

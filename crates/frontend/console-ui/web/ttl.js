@@ -4,12 +4,20 @@ import * as api from './api.js';
 import { redrawInASecond } from './clock.js';
 import { h, redraw } from './dom.js';
 import { duration, hex } from './format.js';
+import * as session from './session.js';
 
 const REFRESH_MS = 5000;
 const KNOWN_MAX = 5000;
 
 /** By ID: `{ granted, remaining, keys, at }`, with times in seconds; `remaining` is negative if the lease has ended. */
 const known = new Map();
+session.whenEnded(() => known.clear());
+
+/** Returns whether a lease was found to have ended after this time. Its ID may have had an earlier lease. */
+export function hasEnded(id, since) {
+  const lease = known.get(id);
+  return lease?.remaining < 0 && lease.at > since;
+}
 
 /** Returns what is known about a lease, and requests it if that is old. */
 export function leaseTimes(id) {

@@ -1,6 +1,7 @@
 // Live changes of keys, through a WebSocket. A watch that was interrupted continues after the last event.
 
-import { BASE, read } from './api.js';
+import { BASE } from './address.js';
+import { checkLogin, read } from './api.js';
 import { Code, Failure } from './failure.js';
 import * as connection from './connection.js';
 import * as session from './session.js';
@@ -62,13 +63,11 @@ export function watch(range, revision, receive, fail) {
     const failure = new Failure(error?.code ?? 2, reason);
     if (result?.compact_revision) {
       fail(outdated('the history was compacted'));
-    } else if (failure.needsLogin) {
-      await session.login(failure, token).then(connect, fail);
     } else if (failure.isTemporary) {
       await connection.unavailable(failure);
       connect();
     } else {
-      fail(failure);
+      fail(checkLogin('watch', failure, token));
     }
   }
 

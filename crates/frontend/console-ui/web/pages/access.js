@@ -14,6 +14,7 @@ import { badge, bytesText, button, empty, field, iconButton, loaded, table } fro
 const TYPES = { READ: 'read', WRITE: 'write', READWRITE: 'read and write' };
 
 const question = { user: '', action: 'READ', key: '', isPrefix: false };
+session.whenEnded(() => Object.assign(question, { user: '', key: '' }));
 
 const access = resource(async (signal) => {
   const { user } = session.state;

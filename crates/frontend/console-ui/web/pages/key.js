@@ -22,6 +22,7 @@ import {
   copy,
   download,
   empty,
+  failureView,
   fileName,
   iconButton,
   loaded,
@@ -30,6 +31,22 @@ import {
 import { formatName, isBinary, valueView } from '../value.js';
 import { watch } from '../watch.js';
 import { watcherList } from '../watchers.js';
+
+/**
+ * The edited text of the open key, with the revision that it is based on: `{ editor, revision, runner }`. It outlasts
+ * the panel, which is closed when a login ends.
+ */
+let draft = null;
+
+/** Returns whether the editor has unsaved text. */
+export function hasDraft() {
+  return Boolean(draft?.editor.isChanged());
+}
+
+export function discardDraft() {
+  draft = null;
+  redraw();
+}
 
 /** Returns the panel of a key. `onChanged` is called after each attempt of this page to change the key. */
 export function keyPanel(key, onChanged) {
@@ -41,8 +58,6 @@ export function keyPanel(key, onChanged) {
   let changedAt = 0;
   let endWatch = null;
   let watchFailure = null;
-  /** The edited text with the revision that it is based on: `{ editor, revision, runner }`. */
-  let draft = null;
   let isClosed = false;
   let valueNode = null;
   /** Whether the focus returns to the button that opened the editor. */
@@ -91,6 +106,8 @@ export function keyPanel(key, onChanged) {
       announce(`Reloaded the key, because ${failure.message}`);
     } else {
       watchFailure = failure;
+      // This replaces a value that the user may no longer read.
+      if (failure.isDenied) value.reload();
       redraw();
     }
   }
@@ -134,11 +151,6 @@ export function keyPanel(key, onChanged) {
       draft = editor.isChanged() ? { ...draft, revision: revision ?? kv.mod_revision } : null;
     });
     onChanged();
-  }
-
-  function discard() {
-    draft = null;
-    redraw();
   }
 
   function head(kv, decoded) {
@@ -217,7 +229,7 @@ export function keyPanel(key, onChanged) {
       h('p', { class: 'notice-title' }, `Not saved: the key was ${what} while you were editing it`),
       h('p', {}, 'Your text, compared with the new value:'),
       diffView(decode(kv?.value) ?? '(binary)', draft.editor.text()),
-      h('div', { class: 'actions' }, button('Save my text anyway', keepMine), button('Discard my text', discard)),
+      h('div', { class: 'actions' }, button('Save my text anyway', keepMine), button('Discard my text', discardDraft)),
     );
   }
 
@@ -239,7 +251,7 @@ export function keyPanel(key, onChanged) {
         { class: 'actions' },
         h('button', { type: 'submit', class: 'primary', disabled }, isRunning ? 'Saving…' : 'Save'),
         draft.editor.error() && button('Save anyway', () => save(true), { class: 'danger', disabled }),
-        button('Cancel', () => (!draft.editor.isChanged() || mayDiscard()) && discard(), { disabled: isRunning }),
+        button('Cancel', () => (!hasDraft() || mayDiscard()) && discardDraft(), { disabled: isRunning }),
         h(
           'span',
           { class: 'muted small' },
@@ -265,7 +277,6 @@ export function keyPanel(key, onChanged) {
   value.reload();
   return {
     reload,
-    isUnsaved: () => Boolean(draft?.editor.isChanged()),
     close() {
       isClosed = true;
       value.close();
@@ -274,7 +285,8 @@ export function keyPanel(key, onChanged) {
       endWatch?.();
     },
     view: () =>
-      loaded(value, ({ kv, decoded }) => [
+      // The text must stay within reach when the key is no longer readable.
+      draft && value.failure ? [failureView(value.failure, reload), editor()] : loaded(value, ({ kv, decoded }) => [
         head(kv, decoded),
         watchFailure &&
           h('p', { class: 'notice warning' }, `Live updates have stopped: ${watchFailure.message}.`),

@@ -6,6 +6,7 @@ import * as cluster from '../cluster.js';
 import { h, redraw } from '../dom.js';
 import { plural } from '../format.js';
 import { search } from '../search.js';
+import * as session from '../session.js';
 import { change, SEPARATORS, settings } from '../settings.js';
 import { button, bytesText, empty, failureView, icon, iconButton } from '../ui.js';
 import { keyTree } from '../tree.js';
@@ -22,15 +23,24 @@ const TARGETS = [
 const PREFIX_MARK = '*';
 const DELETED = '*deleted';
 
-const tree = keyTree((node) => {
-  location.hash = `#/keys/${toAddress(node.name)}${node.is_prefix ? PREFIX_MARK : ''}`;
-});
+let tree = newTree();
 let controller = null;
 let address = null;
 let panel = null;
 let selected = '';
 let results = null;
 const query = { text: '', target: 'KEYS_AND_VALUES', regex: false, caseSensitive: false, isHere: false };
+
+session.whenEnded(() => {
+  tree = newTree();
+  query.text = '';
+});
+
+function newTree() {
+  return keyTree((node) => {
+    location.hash = `#/keys/${toAddress(node.name)}${node.is_prefix ? PREFIX_MARK : ''}`;
+  });
+}
 
 export const keysPage = {
   open(next) {
@@ -52,7 +62,6 @@ export const keysPage = {
     if (address === DELETED) panel.select('deleted');
     if (tree.top.isLoaded && tree.selected) tree.reveal(selected);
   },
-  isUnsaved: () => Boolean(panel?.isUnsaved?.()),
   close() {
     controller?.abort();
     controller = null;
@@ -79,8 +88,10 @@ export const keysPage = {
 };
 
 function refresh() {
+  // A change can end after its page was closed.
+  if (!panel) return;
   tree.reload();
-  panel?.reload();
+  panel.reload();
 }
 
 function treeView() {
