@@ -2,9 +2,9 @@
 
 import * as api from '../api.js';
 import { elapsed, loadOwners, missingNote, ownerView, remainingView } from '../attribution.js';
+import { prefixRange } from '../bytes.js';
 import { confirmChange } from '../confirm.js';
 import { h, redraw } from '../dom.js';
-import * as edit from '../edit.js';
 import { count } from '../format.js';
 import { matches } from '../instances.js';
 import { polled } from '../poll.js';
@@ -88,10 +88,11 @@ function lock({ name, claims: entries = [], count: total }) {
   const isElection = claims.some((item) => item.value);
   const more = Number(total) - entries.length;
   const waiting = claims.length + more - (holder ? 1 : 0);
-  const entry = (item) => {
-    if (item === holder) return claim(item, h('span', { class: 'place' }, badge(isElection ? 'Leader' : 'Holder', 'accent')), true);
+  const entry = (item, i) => {
+    const change = () => (item === holder ? release(name, item, entries[i + 1], more) : removal(name, item));
+    if (item === holder) return claim(item, h('span', { class: 'place' }, badge(isElection ? 'Leader' : 'Holder', 'accent')), true, change);
     if (!claims.includes(item)) return blocker(item);
-    return claim(item, h('span', { class: 'place' }, claims.indexOf(item) + 1), false);
+    return claim(item, h('span', { class: 'place' }, claims.indexOf(item) + 1), false, change);
   };
   return h(
     'section',
@@ -118,7 +119,7 @@ function blocker({ key }) {
   );
 }
 
-function claim(item, place, isHolder) {
+function claim(item, place, isHolder, change) {
   const { lease = { id: item.lease }, held_since_ms: heldSince, created_ms: created } = item.details ?? {};
   const length = elapsed(isHolder ? heldSince : created, locks.data.owners.time_ms);
   return h(
@@ -142,23 +143,53 @@ function claim(item, place, isHolder) {
     ),
     h('span', { class: 'number' }, h('div', { class: 'label' }, 'TTL left'), remainingView(lease)),
     session.state.isEditing &&
-      button(isHolder ? 'Release' : 'Remove', () => confirmChange(removal(item, isHolder), locks.reload), { class: 'danger' }),
+      button(isHolder ? 'Release' : 'Remove', () => confirmChange(change(), locks.reload), { class: 'danger' }),
   );
 }
 
-function removal(item, isHolder) {
-  const consequence = isHolder
-    ? 'The next waiter acquires the lock immediately. The current holder may not notice and may keep working.'
-    : 'The waiting client gets an error.';
+/** The condition that the key is still the same claim. A leader may have changed its value. */
+function isSameClaim({ key, create_revision: created }) {
+  return { key, target: 'CREATE', result: 'EQUAL', create_revision: created };
+}
+
+function claimKey({ key }) {
+  return h('span', { class: 'mono key' }, bytesText(key, 500));
+}
+
+/** `next` is the entry after the holder, and `more` the number of those that are not listed. */
+function release(name, item, next, more) {
+  let successor = next || more > 0 ? 'The next waiter acquires the lock immediately.' : 'Nobody is waiting for it.';
+  if (next && isBlocker(name, next)) successor = ['Nobody will acquire the lock, because all waiters are blocked by the key ', claimKey(next), '.'];
   return {
-    title: isHolder ? 'Release this lock?' : 'Remove this waiter?',
-    action: isHolder ? 'Release' : 'Remove',
-    done: isHolder ? 'released' : 'removed',
+    title: 'Release this lock?',
+    action: 'Release',
+    done: 'released',
     isDangerous: true,
-    effect: () => ({ lines: [h('span', { class: 'mono key' }, bytesText(item.key, 500)), consequence] }),
+    effect: () => ({ lines: [claimKey(item), successor, 'The current holder may stop its work midway, or may not notice and keep working.'] }),
     async run() {
-      if (!(await edit.removeClaim(item.key, item.create_revision))) throw new Error('the key was already gone');
-      return 'Done';
+      const txn = { compare: [isSameClaim(item)], success: [{ request_delete_range: { key: item.key } }] };
+      if (!(await api.write('kv/txn', txn)).succeeded) throw new Error('this client no longer holds the lock');
+      return 'Released';
+    },
+  };
+}
+
+function removal(name, item) {
+  const queue = prefixRange(btoa(`${atob(name)}/`));
+  const isOldest = { ...queue, target: 'CREATE', result: 'GREATER', create_revision: String(BigInt(item.create_revision) - 1n) };
+  const unlessOldest = { compare: [isOldest], failure: [{ request_delete_range: { key: item.key } }] };
+  const effect = 'The client loses its place, but is not told. It keeps waiting until those before it have left, so stop it too.';
+  return {
+    title: 'Remove this waiter?',
+    action: 'Remove',
+    done: 'removed',
+    isDangerous: true,
+    effect: () => ({ lines: [claimKey(item), effect] }),
+    async run() {
+      const response = await api.write('kv/txn', { compare: [isSameClaim(item)], success: [{ request_txn: unlessOldest }] });
+      if (!response.succeeded) throw new Error('this client no longer waits');
+      if (response.responses[0].response_txn.succeeded) throw new Error('this client has acquired the lock in the meantime');
+      return 'Removed';
     },
   };
 }
