@@ -2,11 +2,12 @@
 
 import * as api from './api.js';
 import { encode, prefixEnd } from './bytes.js';
+import * as cluster from './cluster.js';
 import * as session from './session.js';
 
 /** @typedef {import('./confirm.js').Change} Change */
 /** @typedef {import('./confirm.js').Values} Values */
-/** @typedef {{ name: string, roles: string[] }} User */
+/** @typedef {{ name: string, roles: string[], hasNoPassword?: boolean }} User */
 /** @typedef {{ permType?: string, key?: string, range_end?: string }} Permission */
 
 /**
@@ -17,9 +18,17 @@ async function write(path, request) {
   await api.write(`auth/${path}`, request);
 }
 
-/** @param {string} name Of a user or a role. */
-function aboutRoot(name) {
-  return name === 'root' ? 'While authentication is on, the cluster refuses to delete root.' : '';
+/**
+ * @param {boolean} isRoot Whether the change takes away the user root, the role root, or that role from that user.
+ */
+function keepsRoot(isRoot) {
+  const isRefused = isRoot && cluster.overview.data?.auth_enabled;
+  return isRefused ? 'While authentication is on, the user root must exist and have the role root.' : undefined;
+}
+
+/** @param {string} name Of a new user or role. */
+function paddedName(name) {
+  return name === name.trim() ? undefined : 'The name begins or ends with white space.';
 }
 
 /** @param {Values} values */
@@ -53,6 +62,32 @@ function holders(role, users) {
   return names.length === 0 ? 'No user has this role.' : `This affects ${names.join(', ')} at once.`;
 }
 
+/**
+ * @param {User[]} users
+ * @returns {Change}
+ */
+export function enableAuth(users) {
+  const root = users.find(({ name }) => name === 'root');
+  const hasRole = root?.roles.includes('root');
+  return {
+    title: 'Turn on authentication',
+    action: 'Turn on',
+    done: 'turned on',
+    isDangerous: true,
+    effect: () => ({
+      lines: [
+        'From then on, every client without a user fails, and loses its leases. Add the users of your applications first.',
+        root?.hasNoPassword && 'root has no password, so you will need its client certificate to manage the cluster.',
+      ],
+      refusal: hasRole ? undefined : 'Add a user named root, and grant it the role root first.',
+    }),
+    async run() {
+      await write('enable', {});
+      cluster.refresh();
+    },
+  };
+}
+
 /** @returns {Change} */
 export function addUser() {
   const hasPassword = (/** @type {Values} */ { login }) => login === 'password';
@@ -74,7 +109,7 @@ export function addUser() {
     ],
     effect: (values) => ({
       lines: ['The user cannot access any keys until you grant a role.'],
-      refusal: hasPassword(values) ? mismatch(values) : undefined,
+      refusal: paddedName(values.name) ?? (hasPassword(values) ? mismatch(values) : undefined),
     }),
     run: (values) => {
       const login = hasPassword(values) ? { password: values.password } : { options: { no_password: true } };
@@ -94,7 +129,7 @@ export function changePassword(name) {
     done: 'changed',
     fields: passwordFields(),
     effect: (values) => ({
-      lines: ['This logs the user out everywhere. Clients that use the old password will fail.', ownAccount(name)],
+      lines: ['This ends the logins and watches that were opened with the old password. Clients that still use it will fail, and lose their leases.', ownAccount(name)],
       refusal: mismatch(values),
     }),
     run: ({ password }) => write('user/changepw', { name, password }),
@@ -111,7 +146,10 @@ export function deleteUser(name) {
     action: 'Delete',
     done: 'deleted',
     isDangerous: true,
-    effect: () => ({ lines: ['This logs the user out and cancels their watches. No keys are deleted.', ownAccount(name), aboutRoot(name)] }),
+    effect: () => ({
+      lines: ['This logs the user out and cancels their watches. No keys are deleted.', ownAccount(name)],
+      refusal: keepsRoot(name === 'root'),
+    }),
     run: () => write('user/delete', { name }),
   };
 }
@@ -149,7 +187,10 @@ export function revokeRole(name, role) {
     action: 'Revoke',
     done: 'revoked',
     isDangerous: true,
-    effect: () => ({ lines: [`${name} loses the permissions that no other role grants.`, ownAccount(name)] }),
+    effect: () => ({
+      lines: [`${name} loses the permissions that no other role grants.`, ownAccount(name)],
+      refusal: keepsRoot(name === 'root' && role === 'root'),
+    }),
     run: () => write('user/revoke', { name, role }),
   };
 }
@@ -163,6 +204,7 @@ export function addRole() {
     fields: [{ name: 'name', label: 'Name' }],
     effect: ({ name }) => ({
       lines: [name === 'root' ? 'This role permits everything.' : 'The role permits nothing until you add a permission.'],
+      refusal: paddedName(name),
     }),
     run: ({ name }) => write('role/add', { name }),
   };
@@ -179,7 +221,10 @@ export function deleteRole(role, users) {
     action: 'Delete',
     done: 'deleted',
     isDangerous: true,
-    effect: () => ({ lines: ['Its users lose the permissions that no other role grants.', holders(role, users), aboutRoot(role)] }),
+    effect: () => ({
+      lines: ['Its users lose the permissions that no other role grants.', holders(role, users)],
+      refusal: keepsRoot(role === 'root'),
+    }),
     run: () => write('role/delete', { role }),
   };
 }
@@ -200,8 +245,8 @@ export function grantPermission(role, users) {
         label: 'May',
         options: [
           ['READ', 'read'],
-          ['WRITE', 'write'],
           ['READWRITE', 'read and write'],
+          ['WRITE', 'write, but not read'],
         ],
       },
       {
@@ -215,7 +260,13 @@ export function grantPermission(role, users) {
       },
       { name: 'key', label: 'Key or prefix', isShown: ({ range }) => range !== 'all' },
     ],
-    effect: () => ({ lines: ['It replaces a permission of this role for exactly the same keys.', holders(role, users)] }),
+    effect: ({ type }) => ({
+      lines: [
+        type === 'WRITE' && 'The console, locks and conditional writes also need to read the keys. For those, choose “read and write”.',
+        'It replaces a permission of this role for exactly the same keys.',
+        holders(role, users),
+      ],
+    }),
     run: ({ type, range, key: text }) => {
       const key = encode(range === 'all' ? '\0' : text);
       const end = { key: '', prefix: prefixEnd(key), all: key }[range];

@@ -2,7 +2,7 @@
 
 import * as accounts from '../accounts.js';
 import * as api from '../api.js';
-import { encode, fromBase64, prefixEnd } from '../bytes.js';
+import { encode, fromBase64, plain, prefixEnd } from '../bytes.js';
 import * as cluster from '../cluster.js';
 import { confirmChange } from '../confirm.js';
 import { h, redraw } from '../dom.js';
@@ -18,27 +18,29 @@ session.whenEnded(() => Object.assign(question, { user: '', key: '' }));
 
 const access = resource(async (signal) => {
   const { user } = session.state;
+  let isRoot = true;
   const names = async (path, own) => {
     try {
       return await api.read(path, {}, signal);
     } catch (failure) {
       // Only root may see all. Others see themselves.
-      if (failure.code !== 7 || !user) throw failure;
+      if (!failure.isDenied || !user) throw failure;
+      isRoot = false;
       return own;
     }
   };
   const { users = [] } = await names('auth/user/list', { users: [user] });
-  const withRoles = await all(users, async (name) => ({
-    name,
-    roles: (await api.read('auth/user/get', { name }, signal)).roles ?? [],
-  }));
+  const withRoles = await all(users, async (name) => {
+    const { roles = [], no_password: hasNoPassword } = await api.read('auth/user/get', { name }, signal);
+    return { name, roles, hasNoPassword };
+  });
   const own = [...new Set(withRoles.flatMap(({ roles }) => roles))];
   const { roles = [] } = await names('auth/role/list', { roles: own });
   const withPermissions = await all(roles, async (name) => ({
     name,
     permissions: (await api.read('auth/role/get', { role: name }, signal)).perm ?? [],
   }));
-  return { users: withRoles, roles: withPermissions };
+  return { users: withRoles, roles: withPermissions, isRoot };
 });
 
 /** Maps a list with a few requests at a time: browsers open only six connections. */
@@ -68,30 +70,40 @@ export const accessPage = {
           h('code', {}, 'quoratectl auth enable'),
           '.',
         ),
+        changeButton('Turn on authentication…', null, () => accounts.enableAuth(access.data.users)),
       ),
     loaded(access, view),
   ],
 };
 
-/** Returns a button that opens the dialog of a change, while editing is on. `name` is for screen readers. */
+function mayChange() {
+  return session.state.isEditing && Boolean(access.data?.isRoot);
+}
+
+/** Escapes what would make two names look alike. */
+function nameText(name) {
+  return bytesText(encode(name));
+}
+
+/** Returns a button that opens the dialog of a change, if the user may make it. `name` is for screen readers. */
 function changeButton(label, name, change, kind) {
   const open = () => confirmChange(change(), access.reload);
-  if (!session.state.isEditing) return null;
+  if (!mayChange()) return null;
   return label ? button(label, open, { class: kind, 'aria-label': name }) : iconButton('close', name, open);
 }
 
 function changeColumn(buttons) {
-  return session.state.isEditing ? [{ title: 'Change', cell: (row) => h('div', { class: 'row-actions' }, buttons(row)) }] : [];
+  return mayChange() ? [{ title: 'Change', cell: (row) => h('div', { class: 'row-actions' }, buttons(row)) }] : [];
 }
 
-function view({ users, roles }) {
+function view({ users, roles, isRoot }) {
   if (users.length === 0 && roles.length === 0 && !session.state.isEditing) {
     return empty('No users or roles', 'Turn on editing, or run ', h('code', {}, 'quoratectl user add root'), '.');
   }
   const names = roles.map(({ name }) => name);
   const userButtons = (user) => [
     changeButton('Grant…', `Grant a role to ${user.name}`, () => accounts.grantRole(user, names)),
-    changeButton('Password…', `Password of ${user.name}`, () => accounts.changePassword(user.name)),
+    !user.hasNoPassword && changeButton('Password…', `Password of ${user.name}`, () => accounts.changePassword(user.name)),
     changeButton('Delete…', `Delete the user ${user.name}`, () => accounts.deleteUser(user.name), 'danger'),
   ];
   const roleButtons = ({ name }) => [
@@ -102,7 +114,7 @@ function view({ users, roles }) {
     h(
       'span',
       { class: 'granted' },
-      badge(role),
+      badge(nameText(role)),
       changeButton(null, `Revoke ${role} from ${user}`, () => accounts.revokeRole(user, role)),
     ),
     ' ',
@@ -111,7 +123,7 @@ function view({ users, roles }) {
     users.length > 0 && asking(users, roles),
     h(
       'div',
-      { class: session.state.isEditing ? 'columns single' : 'columns' },
+      { class: mayChange() ? 'columns single' : 'columns' },
       h(
         'section',
         { class: 'card' },
@@ -119,7 +131,7 @@ function view({ users, roles }) {
         table(
           'Users',
           [
-            { title: 'User', cell: ({ name }) => h('strong', {}, name) },
+            { title: 'User', cell: ({ name, hasNoPassword }) => [h('strong', {}, nameText(name)), hasNoPassword && [' ', badge('certificate only')]] },
             {
               title: 'Roles',
               cell: ({ name, roles: own }) => (own.length > 0 ? own.map((role) => granted(name, role)) : '–'),
@@ -136,7 +148,7 @@ function view({ users, roles }) {
         table(
           'Roles',
           [
-            { title: 'Role', cell: ({ name }) => h('strong', {}, name) },
+            { title: 'Role', cell: ({ name }) => h('strong', {}, nameText(name)) },
             { title: 'Permissions', cell: (role) => permissions(role, users) },
             ...changeColumn(roleButtons),
           ],
@@ -144,6 +156,7 @@ function view({ users, roles }) {
         ),
       ),
     ),
+    !isRoot && h('p', { class: 'age muted small' }, 'You only see your own roles. Managing users and roles needs the root role.'),
   ];
 }
 
@@ -194,7 +207,7 @@ function asking(users, roles) {
         h(
           'select',
           { value: user.name, onchange: set('user') },
-          users.map(({ name }) => option(name, name)),
+          users.map(({ name }) => option(name, plain(encode(name)))),
         ),
       ),
       field(
