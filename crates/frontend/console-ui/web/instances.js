@@ -106,7 +106,7 @@ function leaves(item, path) {
 /**
  * Groups keys by their parent prefix. A URL at the end of a key counts as one level.
  * @param {LeasedKey[]} keys
- * @param {string} separator
+ * @param {string} separator Only for keys without a slash.
  * @returns {Service[]}
  */
 export function groupByService(keys, separator) {
@@ -114,7 +114,7 @@ export function groupByService(keys, separator) {
   const groups = new Map();
   for (const item of keys) {
     const [path] = atob(item.key).split(URL_SCHEME_END, 1);
-    const parent = path.slice(0, path.lastIndexOf(separator) + 1);
+    const parent = path.slice(0, path.lastIndexOf(path.includes('/') ? '/' : separator) + 1);
     if (!groups.has(parent)) groups.set(parent, []);
     groups.get(parent).push(item);
   }

@@ -9,7 +9,7 @@ import { loadLeasedKeys, matches } from '../instances.js';
 import { pager } from '../pager.js';
 import { polled } from '../poll.js';
 import { resource } from '../resource.js';
-import { leaseTimes } from '../ttl.js';
+import { hasEnded, leaseTimes } from '../ttl.js';
 import { button, empty, filterInput, keyLink, loaded, table } from '../ui.js';
 
 // Each row needs a request.
@@ -49,8 +49,12 @@ function refresh() {
   if (filter) searched.reload();
 }
 
+function live() {
+  return (leases.data?.all ?? []).filter(({ ID }) => !hasEnded(ID, leases.loadedAt));
+}
+
 function matching() {
-  const all = leases.data?.all ?? [];
+  const all = live();
   if (selected) return all.filter(({ ID }) => hex(ID) === selected);
   const text = filter.trim().toLowerCase();
   if (!text) return all;
@@ -64,7 +68,8 @@ function details(id) {
 
 export const leasesPage = {
   open(address) {
-    selected = address || null;
+    // `quoratectl lease list` pads an ID with zeros.
+    selected = address.toLowerCase().replace(/^0+(?=.)/, '') || null;
     leases.reload();
   },
   close() {
@@ -88,7 +93,7 @@ export const leasesPage = {
   ],
 };
 
-function list({ all, isRestricted }) {
+function list({ isRestricted }) {
   const found = matching();
   if (found.length === 0 && filter && !selected) {
     return searched.data ? empty('No matching leases', 'A lease without keys is only found by its ID.') : loaded(searched);
@@ -96,7 +101,7 @@ function list({ all, isRestricted }) {
   if (found.length === 0 && isRestricted) return empty('No leases to show', 'You only see leases with keys that you can read.');
   if (found.length === 0) {
     return selected
-      ? empty('This lease does not exist', 'It has expired or was revoked, and its keys were deleted.')
+      ? empty('This lease does not exist', 'If it has expired or was revoked, its keys were deleted.')
       : empty(
           'No leases',
           'A lease deletes its keys when its client stops renewing it. Locks and service discovery use them.',
@@ -106,7 +111,7 @@ function list({ all, isRestricted }) {
     'section',
     // Each new list needs the owners of its rows.
     { class: 'card', key: `${leases.loadedAt}/${searched.loadedAt}/${filter}`, created: owners.reload },
-    !selected && h('p', { class: 'muted' }, filter && `${count(found.length)} of `, plural(all.length, 'lease'), '. Their keys are deleted when they expire.'),
+    !selected && h('p', { class: 'muted' }, filter && `${count(found.length)} of `, plural(live().length, 'lease'), '. Their keys are deleted when they expire.'),
     pages.view(found.length),
     table('Leases', columns, pages.slice(found), ({ ID }) => ID),
     missingNote(owners.data?.missing_members),
@@ -136,7 +141,7 @@ const columns = [
   {
     title: 'Granted TTL',
     isNumber: true,
-    cell: ({ ID }) => h('span', { class: 'nowrap' }, leaseTimes(ID).remaining === null ? 'unknown' : duration(leaseTimes(ID).granted)),
+    cell: ({ ID }) => h('span', { class: 'nowrap' }, leaseTimes(ID).granted > 0 ? duration(leaseTimes(ID).granted) : 'unknown'),
   },
   {
     title: 'Keys',
