@@ -1,17 +1,19 @@
 // Keys and values are bytes. The JSON API sends them as base64, which also serves as their identity here.
 
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
 const encoder = new TextEncoder();
 
 // Characters that are invisible or change the order of the text around them. A hostile key could use them to look like
 // another one.
 /* eslint-disable no-misleading-character-class -- Combining marks are meant to match alone. */
 const UNSAFE = new RegExp(
-  '[\\u0000-\\u001f\\u007f-\\u009f\\u00ad\\u034f\\u061c\\u115f\\u1160\\u17b4\\u17b5\\u180b-\\u180f\\u200b-\\u200f' +
-    '\\u2028-\\u202e\\u2060-\\u206f\\u3164\\ufe00-\\ufe0f\\ufeff\\uffa0\\ufff0-\\ufffb]',
+  '[\\u0000-\\u001f\\u007f-\\u00a0\\u00ad\\u034f\\u061c\\u115f\\u1160\\u17b4\\u17b5\\u180b-\\u180f\\u2000-\\u200f' +
+    '\\u2028-\\u202f\\u205f-\\u206f\\u3164\\ufe00-\\ufe0f\\ufeff\\uffa0\\ufff0-\\ufffb]',
 );
-const UNSAFE_RUNS = new RegExp(`(${UNSAFE.source}+)`);
+// Also the spaces that a page would not show: those at either end, and several in a row.
+const UNSAFE_RUNS = new RegExp(`(${UNSAFE.source}+| {2,}|^ | $)`);
+/** A character of UTF-8, in a text that has one character for each byte. */
+const SEQUENCE = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[^]/g;
 
 export function fromBase64(text) {
   const binary = atob(text ?? '');
@@ -77,36 +79,39 @@ export function compare(a, b) {
 export function visibleParts(base64, lengthMax = 4096) {
   const isCut = size(base64) > lengthMax;
   // A multiple of four characters is whole bytes.
-  const bytes = fromBase64(isCut ? base64.slice(0, Math.ceil(lengthMax / 3) * 4) : base64);
+  const shown = isCut ? base64.slice(0, Math.ceil(lengthMax / 3) * 4) : base64;
   const parts = [];
   const add = (text, isEscaped) => {
     const last = parts.at(-1);
     if (last?.[1] === isEscaped) last[0] += text;
     else if (text) parts.push([text, isEscaped]);
   };
-  let text;
-  try {
-    text = strict.decode(bytes);
-  } catch {
-    text = null;
-  }
-  if (text === null && !isCut) {
-    for (const byte of bytes) {
-      const isPlain = byte >= 0x20 && byte < 0x7f;
-      add(isPlain ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, '0')}`, !isPlain);
+  const addText = (text) =>
+    text.split(UNSAFE_RUNS).forEach((part, i) => add(i % 2 ? [...part].map(escapeCharacter).join('') : part, i % 2 === 1));
+  let text = decode(shown);
+  if (text === null) {
+    text = '';
+    // The cut may have split the last character.
+    const binary = isCut ? atob(shown).replace(/[\xc2-\xf4][\x80-\xbf]{0,2}$/, '') : atob(shown);
+    for (const [sequence] of binary.matchAll(SEQUENCE)) {
+      const character = sequence < '\x80' ? sequence : sequence.length > 1 ? decode(btoa(sequence)) : null;
+      if (character !== null) {
+        text += character;
+        continue;
+      }
+      addText(text);
+      text = '';
+      for (const byte of sequence) add(`\\x${byte.charCodeAt(0).toString(16)}`, true);
     }
-    return parts;
   }
-  for (const part of (text ?? lenient.decode(bytes)).split(UNSAFE_RUNS)) {
-    if (UNSAFE.test(part)) add([...part].map(escapeCharacter).join(''), true);
-    else add(part, false);
-  }
+  addText(text);
   if (isCut) add('…', true);
   return parts;
 }
 
 function escapeCharacter(character) {
   const code = character.codePointAt(0);
+  if (character === ' ') return '␣';
   if (character === '\n') return '\\n';
   if (character === '\t') return '\\t';
   return code < 0x80 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u{${code.toString(16)}}`;

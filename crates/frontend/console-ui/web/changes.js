@@ -4,12 +4,13 @@
 import { ageView } from './age.js';
 import * as api from './api.js';
 import { approximateTime, authorView, loadAuthors } from './attribution.js';
+import { decode } from './bytes.js';
 import { h, redraw } from './dom.js';
 import { count } from './format.js';
 import { diffView } from './linediff.js';
 import { leaseLink } from './ttl.js';
 import { badge, button, bytesText, empty, failureView, keyLink } from './ui.js';
-import { isBinary, valueView } from './value.js';
+import { isBinary, valueView, versionView } from './value.js';
 
 const PART = 50;
 
@@ -89,7 +90,7 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
             if (error.isCompacted) return { isCompacted: true };
             throw error;
           });
-      values.view = comparison(values);
+      values.view = [comparison(values), values.after.kv?.value && versionView(values.after)];
     } catch (error) {
       values.failure = error;
     }
@@ -143,6 +144,7 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
   more();
   return {
     close: () => controller.abort(),
+    hasOpened: () => opened.size > 0,
     view() {
       if (changes.length === 0 && isLoading) return h('p', { class: 'loading' }, 'Loading…');
       return [
@@ -192,6 +194,12 @@ function comparison({ before, after }) {
       h('p', { class: 'muted' }, 'Only metadata.managedFields differs:'),
       diffView(before.decoded.managed_fields ?? '', after.decoded.managed_fields ?? ''),
     ];
+  }
+  if (!before.kv?.value && !after.kv?.value) return h('p', { class: 'muted' }, 'The value is empty.');
+  if (before.decoded?.text === after.decoded?.text && before.kv?.value !== after.kv?.value) {
+    // The decoded text is formatted, and can be cut.
+    const texts = [before, after].map(({ kv }) => decode(kv?.value));
+    return texts.includes(null) ? h('p', { class: 'muted' }, 'The values differ in bytes that are not shown.') : diffView(...texts);
   }
   return [
     diffView(before.decoded?.text ?? '', after.decoded?.text ?? ''),

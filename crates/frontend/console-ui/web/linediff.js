@@ -1,8 +1,12 @@
 // Differences between two texts, line by line.
 
 import { h } from './dom.js';
+import { count } from './format.js';
 
 const CONTEXT = 3;
+/** Unchanged characters that are shown on each side of a difference in a long line. */
+const CHARACTERS_AROUND = 80;
+const LONG_LINE = 500;
 // Above it, the differing middle is shown as replaced as a whole. The search takes time in proportion to its square.
 const EDITS_MAX = 800;
 
@@ -74,6 +78,42 @@ function backtrack(a, b, history) {
   return lines.reverse();
 }
 
+/** Returns by index the line that replaces, or is replaced by, each line of a run of changes. */
+function pair(lines) {
+  const counterparts = new Map();
+  for (let i = 0; i < lines.length; i++) {
+    const run = { '-': [], '+': [] };
+    for (; i < lines.length && lines[i][0] !== ' '; i++) run[lines[i][0]].push(i);
+    run['-'].slice(0, run['+'].length).forEach((removed, n) => {
+      const added = run['+'][n];
+      counterparts.set(removed, lines[added][1]).set(added, lines[removed][1]);
+    });
+  }
+  return counterparts;
+}
+
+/** Shortens a long line by what it has in common with its counterpart. A difference is never left out. */
+function lineView(line, counterpart) {
+  if (line.length <= LONG_LINE || counterpart === undefined) return line;
+  const shorter = Math.min(line.length, counterpart.length);
+  let start = 0;
+  while (start < shorter && line[start] === counterpart[start]) start++;
+  let end = 0;
+  while (end < shorter - start && line.at(-1 - end) === counterpart.at(-1 - end)) end++;
+  // Not between the halves of a surrogate pair.
+  const whole = (at) => (line.codePointAt(at - 1) > 0xffff ? at - 1 : at);
+  const [from, to] = [whole(start), whole(line.length - end)];
+  const changed = line.slice(from, to);
+  return [shortened(line.slice(0, from)), changed && h('mark', {}, changed), shortened(line.slice(to))];
+}
+
+function shortened(text) {
+  const hidden = text.length - 2 * CHARACTERS_AROUND;
+  if (hidden < CHARACTERS_AROUND) return text;
+  const gap = h('span', { class: 'gap' }, `${count(hidden)} unchanged characters`);
+  return [text.slice(0, CHARACTERS_AROUND), gap, text.slice(-CHARACTERS_AROUND)];
+}
+
 /** Shows the differences with some lines around each. */
 export function diffView(before, after) {
   if (before === after) return h('p', { class: 'muted' }, 'The value is the same.');
@@ -82,6 +122,7 @@ export function diffView(before, after) {
   lines.forEach(([kind], i) => {
     if (kind !== ' ') isNear.fill(1, Math.max(0, i - CONTEXT), i + CONTEXT + 1);
   });
+  const counterparts = pair(lines);
   const rows = [];
   let hidden = 0;
   const gap = () => {
@@ -96,7 +137,7 @@ export function diffView(before, after) {
     gap();
     const [name, element] = { '+': ['added', 'ins'], '-': ['removed', 'del'], ' ': ['', 'span'] }[kind];
     rows.push(
-      h('div', { class: `line ${name}` }, h('span', { class: 'sign' }, kind), h(element, {}, line.slice(0, 5000))),
+      h('div', { class: `line ${name}` }, h('span', { class: 'sign' }, kind), h(element, {}, lineView(line, kind === ' ' ? line : counterparts.get(i)))),
     );
   });
   gap();

@@ -30,7 +30,7 @@ export function search(request) {
     redraw();
     try {
       let next = '';
-      await api.stream('console/search', { ...request, limit: LIMIT, cursor }, controller.signal, (response) => {
+      await api.stream('console/search', { ...request, ...withEscapes(request), limit: LIMIT, cursor }, controller.signal, (response) => {
         loadedAt ||= Date.now();
         matches.push(...(response.matches ?? []));
         next = response.cursor ?? '';
@@ -99,11 +99,27 @@ export function search(request) {
   };
 }
 
+/** Returns the fields that make a search also find the bytes that the page shows as escapes, such as `\xff`. */
+function withEscapes({ query, regex }) {
+  const bytes = (escape) => (escape === '␣' ? ' ' : escape.startsWith('\\x') ? `(?-u:${escape})` : escape);
+  if (regex) {
+    // There, `\xff` means ÿ. Classes and other escapes stay as they are.
+    const tokens = /(\\x[89a-f][0-9a-f])|\\.|\[\^?\]?(?:\\.|\[:\w+:\]|[^\]\\])*\]/gi;
+    return { query: query.replace(tokens, (token, byte) => (byte ? `(?:${byte}|${bytes(byte)})` : token)) };
+  }
+  const parts = query.split(/(\\x[0-9a-f]{2}|\\u\{[0-9a-f]{2,4}\}|\\[nt]|␣)/);
+  const quote = (text) => text.replace(/[\\.+*?()|[\]{}^$]/g, '\\$&');
+  const pattern = parts.map((part, i) => (i % 2 ? `(?:${quote(part)}|${bytes(part)})` : quote(part))).join('');
+  return parts.length > 1 ? { query: pattern, regex: true } : {};
+}
+
 /** Returns a key, with the occurrence marked. */
 function marked(key, occurrence) {
   const bytes = fromBase64(key);
   if (!occurrence || bytes.length > KEY_BYTES_MAX)
     return occurrence ? excerpt(occurrence) : bytesText(key, KEY_BYTES_MAX);
+  // The length of bytes that are no text is not known.
+  if (occurrence.found?.includes('\ufffd')) return bytesText(key);
   const start = Number(occurrence.offset ?? 0);
   const end = start + fromBase64(encode(occurrence.found)).length;
   const part = (from, to) => to > from && bytesText(toBase64(bytes.subarray(from, to)));

@@ -7,7 +7,9 @@ import { changeAll } from './edit.js';
 import { bytes, count, plural } from './format.js';
 import { announce, badge, bytesText, download, fileName } from './ui.js';
 
-const PART = 500;
+const PART_KEYS_MAX = 500;
+/** Parts of about this size arrive often enough to show progress, and within the timeout of a request. */
+const PART_BYTES = 4_000_000;
 // All of it is in the memory of the browser.
 const EXPORT_BYTES_MAX = 500_000_000;
 const DELETE_KEYS_MAX = 100_000;
@@ -17,12 +19,15 @@ const SHOWN = 200;
 async function eachPart(prefix, options, signal, receive) {
   const range = prefixRange(prefix);
   let revision;
+  let limit = 8;
   for (;;) {
-    const response = await api.read('kv/range', { ...range, ...options, limit: PART, revision }, signal);
+    const response = await api.read('kv/range', { ...range, ...options, limit, revision }, signal);
     const kvs = response.kvs ?? [];
     receive(kvs, Number(response.count ?? 0), response.header.revision);
     if (!response.more || kvs.length === 0) return;
     revision ??= response.header.revision;
+    const average = kvs.reduce((sum, { key, value }) => sum + size(key) + size(value), 0) / kvs.length;
+    limit = Math.min(4 * limit, PART_KEYS_MAX, Math.ceil(PART_BYTES / average));
     const last = fromBase64(kvs.at(-1).key);
     range.key = toBase64(Uint8Array.from([...last, 0]));
   }
@@ -33,6 +38,7 @@ export async function exportKeys(prefix) {
   const parts = [];
   let [keys, leased, length] = [0, 0, 0];
   let at;
+  announce('Exporting…');
   try {
     await eachPart(prefix, {}, undefined, (kvs, _, revision) => {
       at ??= revision;

@@ -2,13 +2,17 @@
 
 import * as api from './api.js';
 import { h, redraw } from './dom.js';
-import { plain, size, toBase64, fromBase64 } from './bytes.js';
+import { compare, plain, size, toBase64, fromBase64 } from './bytes.js';
 import { count } from './format.js';
 import { separator } from './settings.js';
 import { bytesText, icon } from './ui.js';
 
 const ROW_HEIGHT = 28;
 const PAGE = 500;
+/** The server's limit. */
+const PAGE_MAX = 10_000;
+/** Rows of one branch that are loaded to reveal a key. */
+const REVEALED_MAX = 100_000;
 const EXTRA_ROWS = 8;
 
 /** A tree with the keys below a prefix. `select(node)` is called for the node that the user opens. */
@@ -34,42 +38,43 @@ export function keyTree(select) {
     rows.forEach((row, index) => (row.index = index));
   }
 
-  /** Loads the next part of a branch, or with `isRefresh` its first part again. */
-  async function load(node, isRefresh = false) {
-    if (node.isLoading) return;
-    node.isLoading = true;
-    node.failure = null;
+  /** Loads the next part of a branch, or with `isRefresh` all that it has again, after its earlier requests. */
+  async function load(node, isRefresh = false, limit = PAGE) {
+    node.pending++;
+    node.loading = Promise.resolve(node.loading).then(() => request(node, isRefresh, limit));
+    await node.loading;
+    node.pending--;
+    flatten();
     redraw();
-    const cursor = isRefresh ? undefined : node.cursor || undefined;
+  }
+
+  async function request(node, isRefresh, limit) {
+    if (!isRefresh && node.isLoaded && !node.cursor) return;
+    const isFromStart = isRefresh || !node.isLoaded;
+    // With fewer rows than before, the tree would jump.
+    const wanted = isRefresh ? Math.max(limit, node.children.length) : limit;
+    const body = { prefix: node.name, separator: separator(), cursor: isFromStart ? undefined : node.cursor };
+    node.failure = null;
     try {
-      const request = { prefix: node.name, separator: separator(), limit: PAGE, cursor };
-      const response = await api.read('console/tree', request, signal);
-      // The reload for the new separator has found this one running, and has done nothing.
-      if (request.separator !== separator()) {
-        node.isLoading = false;
-        await load(node, true);
-        return;
-      }
-      const nodes = response.nodes ?? [];
-      node.children = isRefresh ? merge(node, nodes) : [...node.children, ...nodes.map((child) => branch(child, node))];
+      const nodes = [];
+      let response;
+      do {
+        response = await api.read('console/tree', { ...body, limit: Math.min(PAGE_MAX, wanted - nodes.length) }, signal);
+        nodes.push(...(response.nodes ?? []));
+        body.cursor = response.cursor;
+      } while (isRefresh && body.cursor && nodes.length < wanted);
+      node.children = isFromStart ? merge(node, nodes) : [...node.children, ...nodes.map((child) => branch(child, node))];
       node.cursor = response.cursor ?? '';
       node.total = response.keys ?? '0';
       node.isRestricted = response.restricted;
       node.isLoaded = true;
-      if (!cursor) node.loadedAt = Date.now();
+      if (isFromStart) node.loadedAt = Date.now();
     } catch (failure) {
-      node.isLoading = false;
       if (signal?.aborted) return;
       // The revision of the cursor was compacted: the branch is loaded again from its start.
-      if (failure.isCompacted && cursor) {
-        await load(node, true);
-        return;
-      }
-      node.failure = failure;
+      if (failure.isCompacted && body.cursor) await request(node, true, limit);
+      else node.failure = failure;
     }
-    node.isLoading = false;
-    flatten();
-    redraw();
   }
 
   async function toggle(node, isOpen = !node.isOpen) {
@@ -148,7 +153,7 @@ export function keyTree(select) {
     if (node.isRest) {
       const { parent } = node;
       // Loads the next part as soon as the row is visible.
-      if (!parent.isLoading && !parent.failure) queueMicrotask(() => load(parent));
+      if (parent.pending === 0 && !parent.failure) queueMicrotask(() => load(parent));
       const text = parent.failure ? 'Loading failed. Select to try again.' : 'Loading more…';
       return h(
         'div',
@@ -215,16 +220,19 @@ export function keyTree(select) {
     /** The selected key or prefix. */
     selected: null,
     isPrefixSelected: false,
-    /** Loads the tree again. The same branches stay open. */
+    /** Loads the tree again. The same branches stay open, and the others are loaded when they are opened. */
     async reload(newSignal = signal) {
       signal = newSignal;
       const refresh = async (node) => {
         await load(node, true);
-        for (const child of node.children) if (child.isOpen) await refresh(child);
+        for (const child of node.children) {
+          if (child.isOpen) await refresh(child);
+          else Object.assign(child, { children: [], cursor: '', isLoaded: false });
+        }
       };
       await refresh(top);
     },
-    /** Opens all branches that contain the key, as far as they are loaded. */
+    /** Opens all branches that contain the key, and loads them up to it. */
     async reveal(name) {
       const key = fromBase64(name);
       const contains = (node) => {
@@ -232,12 +240,18 @@ export function keyTree(select) {
         return node.is_prefix && prefix.length < key.length && prefix.every((byte, i) => byte === key[i]);
       };
       for (let node = top; node;) {
+        const lacksKey = ({ cursor, children }) => cursor && !(children.length > 0 && compare(children.at(-1).name, name) >= 0);
+        while (lacksKey(node) && !node.children.some(contains) && node.children.length < REVEALED_MAX) {
+          await load(node, false, Math.min(PAGE_MAX, Math.max(PAGE, node.children.length)));
+          if (node.failure || signal?.aborted || self.selected !== name) return;
+        }
         const next = node.children.find(contains);
-        if (next && !next.isOpen) await toggle(next, true);
+        if (next) await toggle(next, true);
         node = next;
       }
       const found = rows.find((row) => row.name === name);
-      if (found) focus(found);
+      // The rows must be drawn before the tree can scroll to them.
+      if (found) requestAnimationFrame(() => focus(found));
     },
     view() {
       const height = scroller?.clientHeight || 800;
@@ -289,7 +303,7 @@ function merge(node, nodes) {
 /** Adds to a node of the response what the tree needs. */
 function branch(node, parent) {
   const depth = parent ? parent.depth + 1 : 0;
-  const self = { ...node, depth, parent, children: [], cursor: '', isOpen: false, isLoaded: false };
+  const self = { ...node, depth, parent, children: [], cursor: '', isOpen: false, isLoaded: false, pending: 0 };
   self.label = parent ? toBase64(fromBase64(node.name).subarray(size(parent.name))) : '';
   self.rest = { isRest: true, depth: depth + 1, parent: self, name: null };
   return self;

@@ -1,8 +1,9 @@
 // Shows values: text, JSON with colours, and other bytes as a hex dump.
 
-import { fromBase64, size } from './bytes.js';
+import { decode, fromBase64, size } from './bytes.js';
 import { h } from './dom.js';
 import { bytes } from './format.js';
+import { button, copy, download, fileName } from './ui.js';
 
 // Longer texts would make the browser slow. Their rest is shown on request.
 const TEXT_MAX = 100_000;
@@ -54,6 +55,27 @@ export function valueView(value, decoded, showAll, onShowAll) {
         : 'Download the value to see the rest.',
     ),
   ];
+}
+
+/** Returns whether the value itself is text, and not only its decoded form. */
+export function isPlainText(kv, decoded) {
+  return !['PROTOBUF', 'KUBERNETES'].includes(decoded?.format) && decode(kv.value) !== null;
+}
+
+/** Returns the buttons that copy and download a value. */
+export function valueButtons(kv, decoded) {
+  const isText = () => isPlainText(kv, decoded);
+  const save = () => download(fileName(kv.key, isText() ? 'txt' : 'bin'), [fromBase64(kv.value)], 'application/octet-stream');
+  return [
+    !isBinary(decoded) && button('Copy', () => copy(isText() ? decode(kv.value) : decoded.text, 'Value')),
+    button('Download', save),
+  ];
+}
+
+/** Returns a version of a key, folded. `response` is that of `console/value`. */
+export function versionView({ kv, decoded }) {
+  const actions = h('div', { class: 'actions' }, valueButtons(kv, decoded));
+  return h('details', { class: 'folded' }, h('summary', {}, 'Whole value'), actions, valueView(kv.value, decoded, true, null));
 }
 
 function folded(managedFields) {

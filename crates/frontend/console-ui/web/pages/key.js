@@ -2,7 +2,7 @@
 
 import * as api from '../api.js';
 import { approximateTime, authorView, loadAuthors } from '../attribution.js';
-import { decode, encode, fromBase64, plain, size } from '../bytes.js';
+import { decode, encode, plain, size } from '../bytes.js';
 import { changeList } from '../changes.js';
 import { confirmChange, mayDiscard } from '../confirm.js';
 import { h, redraw } from '../dom.js';
@@ -15,20 +15,8 @@ import { changeRunner } from '../outcome.js';
 import { resource } from '../resource.js';
 import * as session from '../session.js';
 import { countdown, leaseLink } from '../ttl.js';
-import {
-  announce,
-  button,
-  bytesText,
-  copy,
-  download,
-  empty,
-  failureView,
-  fileName,
-  iconButton,
-  loaded,
-  tabs,
-} from '../ui.js';
-import { formatName, isBinary, valueView } from '../value.js';
+import { announce, button, bytesText, copy, empty, failureView, iconButton, loaded, tabs } from '../ui.js';
+import { formatName, isPlainText, valueButtons, valueView } from '../value.js';
 import { watch } from '../watch.js';
 import { watcherList } from '../watchers.js';
 
@@ -52,6 +40,7 @@ export function discardDraft() {
 export function keyPanel(key, onChanged) {
   let tab = 'value';
   let history = null;
+  let isHistoryOld = false;
   let watchers = null;
   let author = null;
   let showAll = false;
@@ -65,7 +54,7 @@ export function keyPanel(key, onChanged) {
 
   const value = resource(async (signal) => {
     const response = await api.read('console/value', { key }, signal);
-    if (!watchers) endWatch ??= watch({ key }, response.header?.revision, changed, watchFailed);
+    if (!watchers && !isClosed) endWatch ??= watch({ key }, response.header?.revision, changed, watchFailed);
     valueNode = null;
     if (response.kv) attribute(response.kv, signal);
     return response;
@@ -82,12 +71,16 @@ export function keyPanel(key, onChanged) {
   function changed() {
     changedAt = Date.now();
     setTimeout(redraw, 3000);
-    reload();
+    // A new list would close the entries that the user is reading.
+    isHistoryOld = tab === 'history' && Boolean(history?.hasOpened());
+    if (isHistoryOld) value.reload();
+    else reload();
   }
 
   function reload() {
     history?.close();
     history = null;
+    isHistoryOld = false;
     value.reload();
   }
 
@@ -148,7 +141,7 @@ export function keyPanel(key, onChanged) {
       announce(revision ? `Saved as revision ${count(revision)}` : `The key has had this value since revision ${count(kv.mod_revision)}`);
       // What the user has typed in the meantime stays in the editor.
       editor.markSaved(text);
-      draft = editor.isChanged() ? { ...draft, revision: revision ?? kv.mod_revision } : null;
+      if (draft?.editor === editor) draft = editor.isChanged() ? { ...draft, revision: revision ?? kv.mod_revision } : null;
     });
     onChanged();
   }
@@ -195,16 +188,12 @@ export function keyPanel(key, onChanged) {
         redraw();
       }),
     );
-    const text = decode(kv.value);
-    const isText = text !== null && !['PROTOBUF', 'KUBERNETES'].includes(decoded?.format);
+    const isText = isPlainText(kv, decoded);
     return [
       h(
         'div',
         { class: 'actions' },
-        !isBinary(decoded) && button('Copy', () => copy(isText ? text : decoded.text, 'Value')),
-        button('Download', () =>
-          download(fileName(key, isText ? 'txt' : 'bin'), [fromBase64(kv.value)], 'application/octet-stream'),
-        ),
+        valueButtons(kv, decoded),
         session.state.isEditing &&
           isText &&
           button('Edit', () => startEdit(kv, decoded), {
@@ -271,7 +260,8 @@ export function keyPanel(key, onChanged) {
           session.state.isEditing && old !== undefined && button('Restore this version', () => confirmChange(restoration(key, old, value.data.kv), onChanged)),
       },
     );
-    return history.view();
+    const newer = isHistoryOld && h('p', { class: 'notice warning' }, 'The key has changed again. ', button('Show the newer changes', reload));
+    return [h('div', {}, newer), history.view()];
   }
 
   value.reload();
@@ -292,7 +282,7 @@ export function keyPanel(key, onChanged) {
           h('p', { class: 'notice warning' }, `Live updates have stopped: ${watchFailure.message}.`),
         kv || draft || tab !== 'value'
           ? null
-          : empty('This key does not exist', 'It was deleted, or has expired. The history shows its last values.'),
+          : empty('This key does not exist', 'If it was deleted or has expired, the history may still have its values.'),
         tabs(
           'Key',
           [

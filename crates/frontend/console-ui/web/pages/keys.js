@@ -29,11 +29,11 @@ let address = null;
 let panel = null;
 let selected = '';
 let results = null;
-const query = { text: '', target: 'KEYS_AND_VALUES', regex: false, caseSensitive: false, isHere: false };
+const query = { text: '', target: 'KEYS_AND_VALUES', regex: false, caseSensitive: false, prefix: '' };
 
 session.whenEnded(() => {
   tree = newTree();
-  query.text = '';
+  Object.assign(query, { text: '', prefix: '' });
 });
 
 function newTree() {
@@ -51,7 +51,7 @@ export const keysPage = {
     if (next === address) return;
     panel?.close();
     address = next;
-    const isAll = address === '' || address === DELETED;
+    const isAll = ['', PREFIX_MARK, DELETED].includes(address);
     const isPrefix = isAll || address.endsWith(PREFIX_MARK);
     selected = isAll ? '' : fromAddress(isPrefix ? address.slice(0, -1) : address);
     tree.selected = isAll ? null : selected;
@@ -76,7 +76,7 @@ export const keysPage = {
     h(
       'div',
       { class: `split${address ? ' has-selection' : ''}` },
-      h('section', { class: 'side', 'aria-label': 'All keys' }, searchForm(), results ? results.view() : [treeView(), deletedLink()]),
+      h('section', { class: 'side', 'aria-label': 'All keys' }, searchForm(), results ? results.view() : [treeView(), links()]),
       h(
         'section',
         { class: 'panel card', 'aria-label': 'Selection' },
@@ -122,9 +122,15 @@ function treeView() {
   ];
 }
 
-function deletedLink() {
+function links() {
   const onclick = () => address === DELETED && panel.select('deleted');
-  return h('div', { class: 'side-foot' }, h('a', { href: `#/keys/${DELETED}`, onclick }, 'Recently deleted'));
+  return h(
+    'div',
+    { class: 'side-foot' },
+    h('a', { href: `#/keys/${DELETED}`, onclick }, 'Recently deleted'),
+    // A phone shows the panel of all keys only on request.
+    h('a', { class: 'phone', href: `#/keys/${PREFIX_MARK}` }, session.state.isEditing ? 'New key, import and export' : 'Changes and export'),
+  );
 }
 
 function separatorChoice() {
@@ -140,6 +146,7 @@ function separatorChoice() {
 function searchForm() {
   const start = (event) => {
     event?.preventDefault();
+    if (query.text === '') query.prefix = '';
     results?.close();
     results =
       query.text === ''
@@ -149,7 +156,7 @@ function searchForm() {
             target: query.target,
             regex: query.regex,
             case_sensitive: query.caseSensitive,
-            prefix: query.isHere && tree.isPrefixSelected ? selected : undefined,
+            prefix: query.prefix,
           });
     redraw();
   };
@@ -158,15 +165,18 @@ function searchForm() {
     start();
     document.getElementById('search').focus();
   };
-  const check = (label, name) =>
+  // The chosen prefix stays while the user opens results.
+  const prefix = query.prefix || (tree.isPrefixSelected && selected);
+  const check = (label, name, on = true, off = false) =>
     h(
       'label',
       { class: 'check' },
       h('input', {
         type: 'checkbox',
-        checked: query[name],
+        checked: Boolean(query[name]),
         onchange: (event) => {
-          query[name] = event.target.checked;
+          query[name] = event.target.checked ? on : off;
+          redraw();
           if (results) start();
         },
       }),
@@ -216,9 +226,7 @@ function searchForm() {
         ),
         check('Regex', 'regex'),
         check('Match case', 'caseSensitive'),
-        tree.isPrefixSelected &&
-          selected &&
-          check(['Only in ', h('span', { class: 'mono' }, bytesText(selected, 60))], 'isHere'),
+        prefix && check(['Only in ', h('span', { class: 'mono key' }, bytesText(prefix, 60))], 'prefix', prefix, ''),
         !results && h('button', { type: 'submit', class: 'primary' }, 'Search'),
       ),
   );

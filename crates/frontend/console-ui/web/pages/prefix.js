@@ -8,6 +8,7 @@ import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
 import { bytes, count, plural } from '../format.js';
 import { importing } from '../import.js';
+import { jsonError } from '../jsoncheck.js';
 import { prefixesOf, rollback } from '../rollback.js';
 import * as session from '../session.js';
 import { spaceList } from '../space.js';
@@ -16,6 +17,9 @@ import { badge, button, bytesText, empty, field, keyLink, tabs } from '../ui.js'
 import { watch } from '../watch.js';
 
 const EVENTS_MAX = 500;
+const NEEDS_ALL_KEYS = 'Live changes need permission to read every key of the prefix. Open a prefix that you can read.';
+/** Not a template such as `{{name}}`, or the `[section]` of an INI file. */
+const LOOKS_LIKE_JSON = /^\s*(\{[^{%]|\[\s*["{\d])/;
 
 /** The first tab of the next panel. The search for what takes the space goes from prefix to prefix. */
 let lastTab = 'changes';
@@ -225,7 +229,7 @@ function liveChanges(prefix, revision) {
   return {
     close: end,
     view: () => [
-      failure && h('p', { class: 'notice critical', role: 'alert' }, `The watch ended: ${failure.message}. Reload the page to continue.`),
+      failure && h('p', { class: 'notice critical', role: 'alert' }, failure.isDenied ? NEEDS_ALL_KEYS : `The watch ended: ${failure.message}. Reload the page to continue.`),
       events.length === 0 && !failure && empty('Waiting for changes', 'They appear here as soon as they happen.'),
       total > 0 &&
         h(
@@ -243,13 +247,17 @@ function liveChanges(prefix, revision) {
 function newKey(prefix) {
   return {
     title: 'New key',
-    action: 'Create',
     done: 'created',
     fields: [
       { name: 'key', label: 'Key', initial: decode(prefix) ?? '', isData: true },
       { name: 'value', label: 'Value', rows: 8, isData: true, isOptional: true },
     ],
-    effect: () => ({ lines: [] }),
+    effect({ key, value }) {
+      const error = LOOKS_LIKE_JSON.test(value) && jsonError(value);
+      const doubts = [key !== key.trim() && 'The key begins or ends with white space.', error && `This is not JSON: ${error}.`];
+      const lines = doubts.filter(Boolean).map((text) => h('div', { class: 'notice warning', role: 'status' }, text));
+      return { lines, action: lines.length > 0 ? 'Create anyway' : 'Create' };
+    },
     async run({ key, value }) {
       const name = encode(key);
       if (!(await edit.put(name, encode(value), '0'))) throw new Error('this key already exists. Open it to change its value');
