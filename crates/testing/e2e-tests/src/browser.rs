@@ -227,7 +227,11 @@ impl Tab {
 
     /// Presses and releases a key. `text` is the character that it enters, if any.
     pub async fn press(&mut self, key: &str, text: &str) {
-        let code = if key == "Enter" { 13 } else { 0 };
+        let code = match key {
+            "Enter" => 13,
+            "Escape" => 27,
+            _ => 0,
+        };
         for kind in ["keyDown", "keyUp"] {
             let event = json!({ "type": kind, "key": key, "text": text, "windowsVirtualKeyCode": code });
             self.call("Input.dispatchKeyEvent", event).await;

@@ -5,7 +5,10 @@
 mod attribution;
 mod configuration;
 mod editing;
+mod key_tree;
 mod local;
+mod logins;
+mod outcomes;
 mod screenshots;
 mod services;
 
