@@ -2,6 +2,8 @@
 
 use client::Client;
 use client::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
+use lease::lock::Queue;
+use model::LeaseId;
 
 /// Prefix of all keys.
 pub const PREFIX: &str = "sample/";
@@ -49,7 +51,9 @@ pub async fn write(client: &Client) -> client::Result<String> {
         let name = format!("web-{number}");
         let address = format!(r#"{{"address": "10.0.0.{number}", "port": 8080}}"#);
         put(format!("services/{name}"), address, lease).await?;
-        put(format!("elections/scheduler/{lease:x}"), name, lease).await?;
+        // The service Election would wait until this candidate leads.
+        let election = Queue::new(format!("{PREFIX}elections/scheduler").as_bytes());
+        client.txn(election.join(LeaseId(lease), name.into())).await?;
     }
     Ok(format!(
         "Sample data is below {PREFIX}. Try: tree {PREFIX}, history {PREFIX}config/limits, search 10.0.0.2"

@@ -128,6 +128,32 @@ pub(crate) fn is_blocker(lock: &LockQueue, entry: &LockClaim) -> bool {
     Queue::name_of(&entry.key, LeaseId(entry.lease)) != Some(&lock.name)
 }
 
+/// Returns whether a queue is known to be a lock or an election. The instances of a service can have the same keys as candidates.
+pub(crate) fn is_confirmed(lock: &LockQueue) -> bool {
+    let is_lock_claim = |entry: &LockClaim| entry.value.is_empty() && !is_blocker(lock, entry);
+    lock.is_election || lock.claims.iter().any(is_lock_claim)
+}
+
+/// Returns whether a key is named after its lease, like the claims of locks and elections.
+fn is_named_after_lease(key: &LeasedKey) -> bool {
+    let lease = key.lease.as_ref().map_or(0, |lease| lease.id);
+    Queue::name_of(&key.key, LeaseId(lease)).is_some()
+}
+
+/// Returns whether a key claims a lock, or is known to be a candidate in an election.
+pub(crate) fn is_claim(key: &LeasedKey) -> bool {
+    match key.origin() {
+        leased_key::Origin::Campaign => true,
+        leased_key::Origin::Registration => false,
+        leased_key::Origin::Unknown => key.value.is_empty() && is_named_after_lease(key),
+    }
+}
+
+/// Returns whether an instance could as well be a candidate in an election.
+pub(crate) fn may_be_candidate(instance: &LeasedKey) -> bool {
+    instance.origin() == leased_key::Origin::Unknown && is_named_after_lease(instance)
+}
+
 /// Returns a line for each holder and waiter, and for each key that blocks a waiter.
 pub(crate) fn locks(locks: &[LockQueue], owners: &OwnersResponse) -> String {
     // A key that was created again between the two queries is another claim.
@@ -138,8 +164,12 @@ pub(crate) fn locks(locks: &[LockQueue], owners: &OwnersResponse) -> String {
         .collect();
     let mut rows = Vec::new();
     for lock in locks {
+        let is_confirmed = is_confirmed(lock);
         for (position, claim) in lock.claims.iter().enumerate() {
             if is_blocker(lock, claim) {
+                if !is_confirmed {
+                    continue;
+                }
                 let mut row = vec![printable(&lock.name), "blocked".into()];
                 row.resize(8, "-".into());
                 row.push(format!("by the key {}", short_value(&claim.key)));
@@ -148,6 +178,7 @@ pub(crate) fn locks(locks: &[LockQueue], owners: &OwnersResponse) -> String {
             }
             let key = known.get(&(&claim.key[..], claim.create_revision));
             let (state, start_ms) = match position {
+                _ if !is_confirmed => (UNKNOWN, key.map(|key| key.created_ms)),
                 0 if claim.value.is_empty() => ("holding", key.map(|key| key.held_since_ms)),
                 0 => ("leading", key.map(|key| key.held_since_ms)),
                 _ => ("waiting", key.map(|key| key.created_ms)),
@@ -179,13 +210,16 @@ fn service(key: &[u8]) -> &[u8] {
 
 /// Returns a line for each service.
 pub(crate) fn services(instances: &[LeasedKey]) -> String {
-    let mut counts: BTreeMap<&[u8], usize> = BTreeMap::new();
+    let mut counts: BTreeMap<&[u8], (usize, bool)> = BTreeMap::new();
     for instance in instances {
-        *counts.entry(service(&instance.key)).or_default() += 1;
+        let (count, is_confirmed) = counts.entry(service(&instance.key)).or_default();
+        *count += 1;
+        *is_confirmed |= !may_be_candidate(instance);
     }
-    let rows = counts
-        .iter()
-        .map(|(name, count)| vec![count.to_string(), printable(name)]);
+    let rows = counts.iter().map(|(name, (count, is_confirmed))| {
+        let doubt = if *is_confirmed { "" } else { " (or an election)" };
+        vec![count.to_string(), printable(name) + doubt]
+    });
     table("INSTANCES,SERVICE", 1, rows)
 }
 
@@ -284,7 +318,11 @@ pub(crate) fn load(load: &LoadResponse, totals: bool, member_name: &dyn Fn(u64) 
             go::bytes(row.written_bytes as u64),
             go::bytes(row.read_bytes as u64),
             format!("{:.digits$}", row.watch_events),
-            printable(&row.name),
+            if row.name.is_empty() {
+                "(all keys)".to_owned()
+            } else {
+                printable(&row.name)
+            },
         ]
     };
     let users = table(&format!("{titles},USER"), 4, load.users.iter().map(row));
@@ -370,6 +408,7 @@ mod tests {
             name: "job".into(),
             claims: [1, 2, 3].map(claim).into(),
             count: 5,
+            is_election: false,
         };
         let expected = r"
 NAME  STATE    FOR      TTL      USER     ADDRESS   LIBRARY    LEASE             VALUE
@@ -379,6 +418,50 @@ job   waiting  unknown  unknown  unknown  unknown   unknown    0000000000000003
 job   2 more
 ";
         assert_eq!(locks(&[lock], &owners), expected.trim_start());
+    }
+
+    /// Fault: instances that are named after their leases get a leader, or an election is listed as a service.
+    #[test]
+    fn only_known_candidates_lead_and_only_known_instances_are_a_service() {
+        let mut lock = LockQueue {
+            name: "web".into(),
+            claims: vec![LockClaim {
+                key: "web/7".into(),
+                lease: 7,
+                create_revision: 1,
+                value: "10.0.0.1".into(),
+            }],
+            count: 1,
+            is_election: false,
+        };
+        let state = |lock: &LockQueue| {
+            let table = locks(std::slice::from_ref(lock), &OwnersResponse::default());
+            table
+                .lines()
+                .nth(1)
+                .unwrap()
+                .split_whitespace()
+                .nth(1)
+                .unwrap()
+                .to_owned()
+        };
+        assert_eq!(state(&lock), "unknown");
+        lock.is_election = true;
+        assert_eq!(state(&lock), "leading");
+
+        let key = |origin: leased_key::Origin| LeasedKey {
+            key: "web/7".into(),
+            value: "10.0.0.1".into(),
+            lease: Some(LeaseInfo {
+                id: 7,
+                ..Default::default()
+            }),
+            origin: origin.into(),
+            ..Default::default()
+        };
+        assert!(is_claim(&key(leased_key::Origin::Campaign)) && !is_claim(&key(leased_key::Origin::Unknown)));
+        assert!(services(&[key(leased_key::Origin::Registration)]).ends_with("1  web/\n"));
+        assert!(services(&[key(leased_key::Origin::Unknown)]).ends_with("1  web/ (or an election)\n"));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The screens, and their contents as text.
 
 use crate::go;
-use crate::print::attribution::is_blocker;
+use crate::print::attribution::{is_blocker, is_confirmed};
 use crate::print::console::{event, printable, timed_change};
 use crate::print::top;
 use bytes::Bytes;
@@ -255,6 +255,10 @@ fn search(found: &SearchResponse) -> Content {
 
 fn locks(response: &LocksResponse) -> Content {
     let row = |lock: &LockQueue| {
+        if !is_confirmed(lock) {
+            let doubt = "an election, or the instances of a service".to_owned();
+            return vec![printable(&lock.name), "unknown".to_owned(), "-".to_owned(), doubt];
+        }
         let first = lock.claims.first().cloned().unwrap_or_default();
         let (holder, value) = match is_blocker(lock, &first) {
             true => (

@@ -10,7 +10,7 @@ const ADDRESS_FIELD = /^(addr|address|endpoints?|url|host|ip)$/i;
 const decoder = new TextDecoder();
 
 /**
- * @typedef {import('./attribution.js').LeasedKey} LeasedKey
+ * @typedef {import('./attribution.js').LeasedKey & { origin?: string }} LeasedKey
  * @typedef {{ kind?: string, key: string, value?: string, lease?: string, revision: string, time_ms?: string,
  *   user?: string }} LeasedKeyEvent
  * @typedef {{ keys: LeasedKey[], events?: LeasedKeyEvent[], cursor?: string, restricted?: boolean,
@@ -42,11 +42,19 @@ export async function loadLeasedKeys(prefix, signal) {
 }
 
 /**
- * Returns whether a key belongs to a lock: it is named after its lease, and has no value.
+ * Returns whether a key claims a lock, or is known to be a candidate in an election.
  * @param {LeasedKey} item
  */
-export function isLockKey({ key, value, lease }) {
-  return !value && atob(key).endsWith(`/${hex(lease.id)}`);
+export function isClaim(item) {
+  return item.origin === 'CAMPAIGN' || (!item.value && mayBeClaim(item));
+}
+
+/**
+ * Returns whether a key is named after its lease, and no member remembers how it was created.
+ * @param {LeasedKey} item
+ */
+export function mayBeClaim({ key, lease, origin }) {
+  return !origin && atob(key).endsWith(`/${hex(lease.id)}`);
 }
 
 /**

@@ -12,7 +12,7 @@ pub struct Event {
     pub(crate) topic: Topic,
 }
 
-/// What an event is about. The released `ClusterEvent` can get neither a field nor a kind for this.
+/// What an event is about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Topic {
     /// A leader gives up its role, which explains the next election.
@@ -62,6 +62,7 @@ pub(crate) fn event(time_ms: i64, kind: Kind, member: u64, is_warning: bool, des
         member,
         description,
         is_warning,
+        member_name: String::new(),
     };
     Event {
         shown,
@@ -98,6 +99,15 @@ impl EventList {
         self.patterns.insert(at, Pattern::of(&event.shown));
         self.shown.insert(at, event.shown);
         self.topics.insert(at, event.topic);
+    }
+
+    /// Gives the events of a member its name.
+    pub(crate) fn name(&mut self, member: u64, name: &str) {
+        for event in &mut self.shown {
+            if event.member == member && event.member_name != name {
+                name.clone_into(&mut event.member_name);
+            }
+        }
     }
 
     pub(crate) fn remove(&mut self, at: usize) {

@@ -20,6 +20,8 @@ seeded_bugs::declare! {
         LargeRevisionIgnored,
         /// Saved revisions are attributed to the user who has written last.
         RestoredToLatest,
+        /// A deleted key keeps its origin.
+        OriginOutlivesKey,
     }
 }
 

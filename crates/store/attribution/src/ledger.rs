@@ -5,9 +5,11 @@ use crate::bugs::LedgerBug;
 use crate::claims::{Claim, Claims, lock_name};
 use crate::leased_version::LeasedVersion;
 use crate::names::{KEY_BYTES_MAX, Party};
+use crate::origins::Origins;
 use crate::owners::{Entry, LeaseClient, Owners};
 use fair_table::FairQueue;
 use model::pb::quorate::attribution::v1 as pb;
+use model::pb::quorate::attribution::v1::leased_key::Origin;
 use model::pb::quorate::attribution::v1::leased_key_event::Kind;
 use model::{Command, KeyRange, LeaseId, Request, Revision};
 use mvcc::{KeyChange, RevisionChanges};
@@ -26,14 +28,14 @@ pub struct Limits {
     pub runs: usize,
     /// Memory for the owners of leases.
     pub owner_bytes: usize,
-    /// Memory for the claims of locks.
+    /// Memory for the claims of locks, and again for the origins of keys.
     pub claim_bytes: usize,
     /// Arrivals and departures of leased keys.
     pub events: usize,
 }
 
 impl Limits {
-    /// Returns the limits for a process with this much memory. They add up to about 10 MiB of 256, and 40 MiB at most.
+    /// Returns the limits for a process with this much memory. They add up to about 11 MiB of 256, and 44 MiB at most.
     pub fn for_memory(bytes: u64) -> Limits {
         let share = (bytes / 64).clamp(2 << 20, 16 << 20) as usize;
         Limits {
@@ -61,6 +63,7 @@ pub struct Ledger {
     authors: Authors,
     owners: Owners,
     claims: Claims,
+    origins: Origins,
     events: FairQueue<Party, Event>,
     /// Revisions since the last commit in which a lease has ended, in order, with the user of that lease.
     revocations: Vec<(i64, Option<Party>)>,
@@ -74,6 +77,7 @@ impl Ledger {
             authors: Authors::new(limits.users, limits.runs),
             owners: Owners::new(limits.owner_bytes),
             claims: Claims::new(limits.claim_bytes),
+            origins: Origins::new(limits.claim_bytes),
             events: FairQueue::new(limits.events),
             revocations: Vec::new(),
         }
@@ -104,6 +108,11 @@ impl Ledger {
                 // Leaders revoke expired leases in the name of root.
                 user = None;
             }
+            Request::Txn(txn) => {
+                if let Some(revision) = revision {
+                    self.origins.applied(txn, revision.0);
+                }
+            }
             _ => {}
         }
         if let Some(revision) = revision {
@@ -119,12 +128,14 @@ impl Ledger {
             }
         }
         self.revocations.clear();
+        self.origins.committed();
     }
 
     /// Notes a revision whose changes were too large to be passed to [`Ledger::committed`].
     #[seeded_bug(LedgerBug::LargeRevisionIgnored, return)]
     pub fn missed_revision(&mut self, may_change: impl Fn(&KeyRange) -> bool) {
-        self.claims.forget(may_change);
+        self.claims.forget(&may_change);
+        self.origins.forget(may_change);
     }
 
     /// Forgets the present, which a snapshot has replaced. Authors and events remain true.
@@ -132,6 +143,7 @@ impl Ledger {
     pub fn snapshot_installed(&mut self) {
         self.owners = Owners::new(self.limits.owner_bytes);
         self.claims = Claims::new(self.limits.claim_bytes);
+        self.origins = Origins::new(self.limits.claim_bytes);
     }
 
     /// Records a grant or renewal that this member has served, if the lease still `exists`.
@@ -189,6 +201,11 @@ impl Ledger {
         self.claims.held_since(&claim(key, create_revision, lease)?)
     }
 
+    /// Returns how a key `NAME/LEASE` with a value was created.
+    pub fn origin(&self, key: &[u8]) -> Origin {
+        self.origins.get(key)
+    }
+
     /// Returns the latest arrivals and departures of the wanted keys, newest first, without users and times.
     pub fn events(&self, max: usize, wants: impl Fn(&[u8]) -> bool) -> Vec<pb::LeasedKeyEvent> {
         let events = self.events.iter().rev().filter_map(|(_, event)| {
@@ -213,21 +230,28 @@ impl Ledger {
         }
         if let Some(old) = &old {
             let claim = claim(old.key, old.create, old.lease);
+            let mut is_queued = false;
             if let Some(claim) = &claim {
                 self.claims.leave(claim, revision);
+                is_queued = self.origins.leave(old.key) == Origin::Campaign || old.value.is_empty();
             }
             let kind = match change.kind {
                 model::EventKind::Put => Kind::Detached,
                 _ if self.revocation(revision).is_some() => Kind::LeaseEnded,
                 _ => Kind::Deleted,
             };
-            if new.is_none() {
-                self.add_event(kind, revision, old, claim.is_some());
+            if new.is_none() && !is_queued {
+                self.add_event(kind, revision, old);
             }
         }
         if let Some(new) = &new {
             let claim = claim(new.key, new.create, new.lease);
-            self.add_event(Kind::Arrived, revision, new, claim.is_some());
+            let is_queued = claim.is_some()
+                && (new.value.is_empty() || self.origins.arrive(new.key, revision) == Origin::Campaign);
+            // A busy lock would push out all other events.
+            if !is_queued {
+                self.add_event(Kind::Arrived, revision, new);
+            }
             if let Some(claim) = claim.filter(|_| new.create == revision) {
                 self.claims.join(claim);
             }
@@ -241,9 +265,8 @@ impl Ledger {
         self.revocations.get(position.ok()?)
     }
 
-    fn add_event(&mut self, kind: Kind, revision: i64, kv: &LeasedVersion<'_>, is_claim: bool) {
-        // A busy lock would push out all other events. A service instance can be named like a claim, but has a value.
-        if kv.key.len() > KEY_BYTES_MAX || (is_claim && kv.value.is_empty()) {
+    fn add_event(&mut self, kind: Kind, revision: i64, kv: &LeasedVersion<'_>) {
+        if kv.key.len() > KEY_BYTES_MAX {
             return;
         }
         let user = match self.revocation(revision) {

@@ -18,6 +18,7 @@
 //!   based on an earlier request until the client renews elsewhere.
 //! - **Locks.** When a lock's key is deleted, the next waiter is stamped with that revision. This shows how long the lock
 //!   has been held, even after a compaction.
+//! - **Elections.** A candidate's key looks like that of a service instance, so a member notes which request created it.
 //! - **Load.** A member samples requests and watch responses at random, from all of them when it is idle to one in 512 when
 //!   it is busiest. Large messages are more likely to be sampled, and Misra-Gries summaries keep the heaviest users and
 //!   prefixes.
@@ -32,6 +33,7 @@ mod leased_version;
 mod ledger;
 mod load;
 mod names;
+mod origins;
 mod owners;
 mod ranking;
 mod report;

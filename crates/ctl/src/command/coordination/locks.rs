@@ -9,7 +9,7 @@ use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::output::write_out;
 use crate::print::Format;
-use crate::print::attribution::{is_blocker, locks};
+use crate::print::attribution::{is_blocker, is_confirmed, locks};
 use crate::print::console::{json, with_field};
 use crate::web::Plain;
 use clap::Args;
@@ -85,7 +85,17 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
         })?;
     }
     let is_blocked = |lock: &LockQueue| lock.claims.iter().any(|entry| is_blocker(lock, entry));
-    if whole.locks.iter().any(is_blocked) {
+    if !whole.locks.iter().all(is_confirmed) {
+        print_error!(
+            "Keys whose state is unknown belong to an election or to a service: no member remembers how they were created. \
+             In an election, the first key is the leader."
+        );
+    }
+    if whole
+        .locks
+        .iter()
+        .any(|lock| is_confirmed(lock) && is_blocked(lock))
+    {
         print_error!(
             "A client waits for every older key below NAME/. Give a blocked lock a name that has no other keys below it."
         );

@@ -7,11 +7,10 @@ use crate::context::Context;
 use crate::exit::Result;
 use crate::grammar::parse_int;
 use crate::manual::Page;
-use crate::print::attribution::{events, instances, services};
+use crate::print::attribution::{events, instances, is_claim, may_be_candidate, services};
 use crate::web::Plain;
 use clap::Args;
 use client::pb::quorate::attribution::v1::{LeasedKeysRequest, LeasedKeysResponse};
-use model::LeaseId;
 use std::ffi::OsString;
 
 /// Documentation of the command.
@@ -72,15 +71,7 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
                     .await?
             }
         };
-        part.keys.retain(|key| {
-            !is_lock(
-                &key.key,
-                &key.value,
-                key.lease.as_ref().map_or(0, |lease| lease.id),
-            )
-        });
-        part.events
-            .retain(|event| !is_lock(&event.key, &event.value, event.lease));
+        part.keys.retain(|key| !is_claim(key));
         whole.header = part.header;
         whole.cursor = part.cursor;
         whole.time_ms = part.time_ms;
@@ -108,13 +99,14 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
         })
     })?;
     if !flags.events && !flags.args.is_empty() {
+        if whole.keys.iter().any(may_be_candidate) {
+            print_error!(
+                "Keys that are named after their lease may be the candidates of an election: no member remembers how they \
+                 were created."
+            );
+        }
         attribution::note(&client, is_supported, &whole.missing_members).await;
     }
     console::note(whole.restricted, has_more);
     Ok(())
-}
-
-/// Returns whether a key claims a lock. Instances are often named after their lease too, but they have a value.
-fn is_lock(key: &[u8], value: &[u8], lease: i64) -> bool {
-    value.is_empty() && key.ends_with(format!("/{}", LeaseId(lease)).as_bytes())
 }

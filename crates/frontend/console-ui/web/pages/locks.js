@@ -82,10 +82,23 @@ function isBlocker(name, { key, lease = 0 }) {
   return atob(key) !== `${atob(name)}/${BigInt.asUintN(64, BigInt(lease)).toString(16)}`;
 }
 
-function lock({ name, claims: entries = [], count: total }) {
+// The instances of a service can have the same keys as candidates, so nobody is called the leader, and nothing can be released.
+function unconfirmed(name, claims) {
+  const row = ({ key, value }) =>
+    h('li', { key }, h('span', { class: 'claim' }, h('span', { class: 'mono key' }, bytesText(value, 200)), keyLink(key)));
+  return h(
+    'section',
+    { class: 'card lock', key: name },
+    h('h2', { class: 'mono key' }, bytesText(name, 300)),
+    h('p', { class: 'muted' }, 'An election or a service: no member remembers how these keys were created. The oldest is first.'),
+    h('ol', { class: 'claims' }, claims.map(row)),
+  );
+}
+
+function lock({ name, claims: entries = [], count: total, is_election: isElection }) {
   const claims = entries.filter((item) => !isBlocker(name, item));
+  if (!isElection && claims.every((item) => item.value)) return unconfirmed(name, claims);
   const holder = claims[0] === entries[0] ? claims[0] : undefined;
-  const isElection = claims.some((item) => item.value);
   const more = Number(total) - entries.length;
   const waiting = claims.length + more - (holder ? 1 : 0);
   const entry = (item, i) => {

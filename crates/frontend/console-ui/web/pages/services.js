@@ -5,7 +5,7 @@ import { encode, fromAddress, plain, size, toAddress } from '../bytes.js';
 import * as cluster from '../cluster.js';
 import { h, redraw } from '../dom.js';
 import { count, plural, time } from '../format.js';
-import { groupByService, isLockKey, loadLeasedKeys, matches, registration } from '../instances.js';
+import { groupByService, isClaim, loadLeasedKeys, matches, mayBeClaim, registration } from '../instances.js';
 import { pager } from '../pager.js';
 import { polled } from '../poll.js';
 import { settings } from '../settings.js';
@@ -84,7 +84,7 @@ function addressOf(prefix) {
 function select(data) {
   if (cached?.data === data && cached.filter === filter) return cached;
   const text = filter.trim().toLowerCase();
-  const keys = data.keys.filter((item) => !isLockKey(item) && matches(text, item, item.lease.owner));
+  const keys = data.keys.filter((item) => !isClaim(item) && matches(text, item, item.lease.owner));
   const events = (data.events ?? []).filter((event) => matches(text, event, event));
   cached = { data, filter, services: groupByService(keys, settings.separator), events };
   return cached;
@@ -147,6 +147,7 @@ function serviceCard({ prefix, instances }, isExpanded, now) {
   ];
   const rows = isExpanded ? instancePages.slice(instances) : instances.slice(0, PREVIEW_ROWS);
   const href = addressOf(prefix);
+  const isDoubtful = instances.every(mayBeClaim);
   return h(
     'section',
     { class: 'card service', key: prefix },
@@ -154,8 +155,9 @@ function serviceCard({ prefix, instances }, isExpanded, now) {
       'div',
       { class: 'page-head' },
       h('h2', {}, h('a', { class: 'key', href }, prefix ? bytesText(prefix, 300) : 'No prefix')),
-      badge(plural(instances.length, 'instance'), 'good'),
+      isDoubtful ? badge(plural(instances.length, 'key')) : badge(plural(instances.length, 'instance'), 'good'),
     ),
+    isDoubtful && h('p', { class: 'muted' }, 'A service or an election: no member remembers how these keys were created.'),
     isExpanded && instancePages.view(instances.length),
     table(`Instances of ${plain(prefix)}`, columns, rows, (/** @type {{ key: string }} */ { key }) => key),
     !isExpanded && rows.length < instances.length && h('p', {}, h('a', { href }, `Show all ${count(instances.length)}`)),

@@ -183,6 +183,8 @@ async fn queue(reader: &Reader<'_>, name: &Bytes, leases: &[LeaseId]) -> Result<
         name: name.clone(),
         claims,
         count,
+        // The keys do not show that.
+        is_election: false,
     }))
 }
 

@@ -196,13 +196,18 @@ async fn locks_are_listed_with_holders_and_waiters() {
             .unwrap();
         let lease = lease.into_inner().id;
         let key = format!("{name}/{lease:x}");
-        let put = etcd::PutRequest {
-            key: key.clone().into(),
-            value: value.into(),
+        // With a value, an ordinary put registers an instance of a service.
+        let service = etcd::PutRequest {
+            key: format!("service/{lease:x}").into(),
+            value: "10.0.0.1".into(),
             lease,
             ..Default::default()
         };
-        kv.put(put).await.unwrap();
+        kv.put(service).await.unwrap();
+        let queue = lease::lock::Queue::new(name.as_bytes());
+        kv.txn(queue.join(model::LeaseId(lease), value.into()))
+            .await
+            .unwrap();
         keys.push((key, lease));
     }
     let mut console = server.console().await;
@@ -217,6 +222,7 @@ async fn locks_are_listed_with_holders_and_waiters() {
     assert_eq!((&all.locks[0].name[..], all.locks[0].count), (&b"job"[..], 2));
     assert_eq!(claims(&all.locks[0]), keys[..2]);
     assert_eq!(all.locks[1].claims[0].value, "m1");
+    assert_eq!([0, 1].map(|at| all.locks[at].is_election), [false, true]);
 
     let first = LocksRequest {
         limit: 1,

@@ -26,6 +26,7 @@ pub fn add_faults(findings: &[Finding], time_ms: i64, status: &mut MemberStatus)
             member: 0,
             description: format!("{PREFIX}{}", faults.join("; ")),
             is_warning: true,
+            member_name: String::new(),
         });
     }
 }

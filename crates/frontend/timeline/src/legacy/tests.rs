@@ -46,6 +46,7 @@ fn faults_have_the_released_format() {
         member: 0,
         description: "Still reports: a; b".into(),
         is_warning: true,
+        member_name: String::new(),
     };
     assert_eq!(status.recent_events, [released]);
     assert_eq!(take_faults(&mut status), "a; b");

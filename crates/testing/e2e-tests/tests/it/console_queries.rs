@@ -83,7 +83,7 @@ async fn seed(cluster: &Cluster) {
         client.lease_grant(600, Some(options)).await.unwrap();
         let lease = PutOptions::new().with_lease(id);
         client
-            .put(format!("locks/{name}/{id:x}"), name, Some(lease))
+            .put(format!("locks/{name}/{id:x}"), "", Some(lease))
             .await
             .unwrap();
     }

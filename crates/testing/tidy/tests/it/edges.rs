@@ -329,7 +329,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
         ],
     ),
     // The server depends on this crate, and passes in the members.
-    ("dev-cluster", &["client", "ctl"]),
+    ("dev-cluster", &["client", "ctl", "lease", "model"]),
     (
         "server",
         &[

@@ -151,8 +151,9 @@ impl console_server::Console for Console {
     async fn locks(&self, request: Request<pb::LocksRequest>) -> Result<Response<pb::LocksResponse>, Status> {
         with_queries!(request, {
             let (call, request) = Call::open(&self.0, request).await?;
-            let query = Query::locks(request, call.leases(), call.host()?);
-            call.unary(query).await
+            attribution::locks(&self.0, &call, request)
+                .await
+                .map(Response::new)
         })
     }
 

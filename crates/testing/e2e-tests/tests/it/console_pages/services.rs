@@ -109,10 +109,11 @@ async fn hostile_instances_are_only_text() {
     stream.read_to_end(&mut Vec::new()).unwrap();
     let mut client = cluster.client().await;
     client
-        .put("<img src=key>\u{202e}*/setting", "", None)
+        .put("<img src=key>\u{202e}*/vote/setting", "", None)
         .await
         .unwrap();
     let value = format!("<img src=value>{}", "x".repeat(5000));
+    join_election(&mut client, "<img src=key>\u{202e}*/vote", &value, 7).await;
     for key in ["<img src=key>\u{202e}*/7".as_bytes(), b"\xff/\x00"] {
         let options = PutOptions::new().with_lease(7);
         client.put(key, value.as_str(), Some(options)).await.unwrap();
@@ -130,7 +131,7 @@ async fn hostile_instances_are_only_text() {
                 "<img src=agent>",
                 "<img src=value>",
                 "Blocked",
-                "*/setting",
+                "*/vote/setting",
                 "1 waiting",
             ],
         ),

@@ -5,12 +5,16 @@ mod authors;
 #[cfg(feature = "console")]
 mod import;
 mod load;
+#[cfg(feature = "console")]
+mod locks;
 mod observations;
 #[cfg(feature = "console")]
 mod owners;
 #[cfg(feature = "console")]
 mod watchers;
 
+#[cfg(feature = "console")]
+pub(super) use locks::locks;
 pub(crate) use observations::observations_for_peer;
 
 use super::Console;

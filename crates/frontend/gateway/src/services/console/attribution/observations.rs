@@ -73,11 +73,12 @@ pub(crate) async fn observations_for_peer(
     };
     let report = |load: pb::LoadRequest| shared.load.report(load.totals, shared.started.elapsed());
     let leases = request.leases.iter().filter_map(|id| lease(shared, *id));
-    let times = |key| {
+    let times = |key: &pb::LeasedKey| {
         let (created_ms, held_since_ms) = key_times(shared, key);
         pb::LeasedKey {
             created_ms,
             held_since_ms,
+            origin: shared.node.ledger().lock().origin(&key.key).into(),
             ..Default::default()
         }
     };

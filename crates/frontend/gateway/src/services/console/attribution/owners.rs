@@ -5,6 +5,7 @@ use crate::services::console::call::Call;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
 use crate::status::status;
+use attribution::pb::leased_key::Origin;
 use attribution::{lock_name, merge_lease, pb};
 use bytes::Bytes;
 use console::Query;
@@ -140,14 +141,16 @@ fn lease_of(key: &pb::LeasedKey) -> i64 {
     key.lease.as_ref().map_or(0, |lease| lease.id)
 }
 
-/// Sets the times of a key that this member knows. Returns the question for the other members if one is missing.
+/// Sets the times and the origin of a key that this member knows. Returns the question for the other members if one is missing.
 fn set_times(shared: &Shared, key: &mut pb::LeasedKey) -> Option<pb::LeasedKey> {
     (key.created_ms, key.held_since_ms) = key_times(shared, key);
+    key.origin = shared.node.ledger().lock().origin(&key.key).into();
+    let lacks_origin = key.origin() == Origin::Unknown && key.value_bytes > 0;
     let mut question = pb::LeasedKey {
         create_revision: key.create_revision,
         ..Default::default()
     };
-    if key.held_since_ms == 0 && lock_name(&key.key, lease_of(key)).is_some() {
+    if (key.held_since_ms == 0 || lacks_origin) && lock_name(&key.key, lease_of(key)).is_some() {
         question.key = key.key.clone();
         question.lease = key.lease.clone();
     } else if key.created_ms != 0 {
@@ -196,6 +199,9 @@ async fn complete(
             }
             if key.held_since_ms == 0 {
                 key.held_since_ms = times.held_since_ms;
+            }
+            if key.origin() == Origin::Unknown {
+                key.origin = times.origin;
             }
         }
     }
