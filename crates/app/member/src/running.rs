@@ -439,6 +439,9 @@ impl Running {
         } else if !has_yielded {
             self.node.halt().await;
         }
+        if is_graceful && ended.is_ok() && config.console {
+            monitor::save_last_events(&self.node, &config.data_dir).await;
+        }
         let restarts = ended
             .as_ref()
             .is_err_and(|error| error.downcast_ref() == Some(&startup::Error::Restart));

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Leader priority of a member that has not set one, or that runs etcd or an older version.
 pub const DEFAULT_LEADER_PRIORITY: u16 = 100;
 
-/// State of a member's log and state machine, as of the last tick.
+/// State of a member's log and state machine, as of the last tick or change of its role.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Health {
@@ -23,6 +23,8 @@ pub struct Health {
     pub is_needed: bool,
     /// Whether so many processes of voters seem to be gone that the others are not a quorum without this voter.
     pub others_lack_quorum: bool,
+    /// The last term in which this member has campaigned because the leader asked it to take over; 0 if there is none.
+    pub asked_term: u64,
 }
 
 /// Reasons why a leader hands over by itself.

@@ -86,7 +86,8 @@ pub fn event(event: &ClusterEvent, members: &[MemberOverview]) -> String {
     let member = match members.iter().find(|member| member.id == event.member) {
         Some(member) => super::top::name(member),
         None if event.member == 0 => "-".to_owned(),
-        None => format!("{:x}", event.member),
+        None if event.member_name.is_empty() => format!("{:x}", event.member),
+        None => escape(&event.member_name),
     };
     let width = members.iter().map(|member| columns(&member.name)).max();
     format!(

@@ -35,7 +35,7 @@ pub use {
     health::alone::lone_member_warning,
     health::reports::redact,
     monitor::{Frontend, Monitor, Options, Peers},
-    recording::Recording,
+    recording::{Recording, save_last_events},
     system::{disk, time_ms},
     timeline::Audience,
 };

@@ -16,7 +16,7 @@ use std::time::Duration;
 use timeline::{Audience, Event};
 
 /// Time limit for the status of another member.
-const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Entries that a member can be behind while the times at which it applies them still count as those of the writes.
 const CURRENT_LAG_MAX: u64 = 1000;
 
@@ -231,6 +231,7 @@ pub(crate) fn with_disk(monitor: &Monitor, disk: Option<(i64, i64)>) -> MemberSt
         watchers: node.watch_hub().stats().watchers as i64,
         uptime_us: monitor.options.started.elapsed().as_micros() as i64,
         calls: monitor.frontend.calls(),
+        leadership: node.leadership(),
         ..Default::default()
     };
     add_recorded(monitor, &mut member);

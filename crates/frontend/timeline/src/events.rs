@@ -2,6 +2,7 @@
 
 use crate::event::{Audience, Event, EventList, Topic};
 use crate::{legacy, rejections, repeats};
+use model::pb::etcdserverpb::Member;
 use model::pb::quorate::console::v1::ClusterEvent;
 
 const EVENTS_MAX: usize = 500;
@@ -27,7 +28,11 @@ impl Events {
             let end = (0..=DESCRIPTION_MAX - '…'.len_utf8()).rfind(|at| description.is_char_boundary(*at));
             *description = format!("{}…", &description[..end.unwrap_or(0)]);
         }
-        if self.all().contains(&event.shown) {
+        let new = &event.shown;
+        let is_same = |old: &ClusterEvent| {
+            (old.time_ms, old.member, &old.description) == (new.time_ms, new.member, &new.description)
+        };
+        if self.all().iter().any(is_same) {
             return;
         }
         let at = self
@@ -65,6 +70,13 @@ impl Events {
     pub fn visible_to(&self, audience: Audience) -> Vec<ClusterEvent> {
         let visible = self.iter().filter(|(_, topic)| topic.is_visible_to(audience));
         visible.map(|(event, _)| event.clone()).collect()
+    }
+
+    /// Writes the names of members into their events, which outlast their membership.
+    pub(crate) fn name(&mut self, members: &[Member]) {
+        for member in members.iter().filter(|member| !member.name.is_empty()) {
+            self.0.name(member.id, &member.name);
+        }
     }
 
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (&ClusterEvent, Topic)> {

@@ -66,7 +66,11 @@ fn encode(event: &ClusterEvent, topic: Topic) -> Vec<u8> {
     if client.is_some() {
         event.description = legacy::REDACTED.into();
     }
-    [event.encode_to_vec(), Restricted { client }.encode_to_vec()].concat()
+    let restricted = Restricted { client };
+    if event.encoded_len() + restricted.encoded_len() > EVENT_BYTES_MAX {
+        event.member_name.clear();
+    }
+    [event.encode_to_vec(), restricted.encode_to_vec()].concat()
 }
 
 fn decode(bytes: &[u8]) -> Option<Event> {
@@ -134,6 +138,12 @@ mod tests {
         let client = Event::rejected_client(-1, fair_table::Sender { user, address }, "a".repeat(1000));
         events.record(client.at(u64::MAX));
         assert!(events.to_file().len() <= Events::FILE_BYTES_MAX);
-        assert_eq!(read(&events.to_file()), (events.all().to_vec(), false));
+        let unnamed = events.all().to_vec();
+        events.name(&[model::pb::etcdserverpb::Member {
+            id: u64::MAX,
+            name: "m".repeat(1000),
+            ..Default::default()
+        }]);
+        assert_eq!(read(&events.to_file()), (unnamed, false));
     }
 }

@@ -7,8 +7,10 @@
 //! An event has a type, which decides who may see it and what it explains. Its description is only for people. The texts
 //! that earlier releases depend on are all in `legacy`.
 
+mod availability;
 mod changes;
 mod descriptions;
+mod elections;
 mod event;
 mod events;
 mod file;

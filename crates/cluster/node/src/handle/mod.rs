@@ -179,6 +179,17 @@ impl Handle {
         self.node.leads()
     }
 
+    /// Returns when and how this member became the leader; `None` if it does not lead.
+    pub fn leadership(&self) -> Option<model::pb::quorate::console::v1::Leadership> {
+        let term = self.node.leadership.leading_term()?;
+        let elected = self.node.leadership.elected_at()?;
+        Some(model::pb::quorate::console::v1::Leadership {
+            term,
+            age_ms: self.node.clock.now().saturating_sub(elected).as_millis() as i64,
+            is_handed_over: self.node.engine.health().asked_term == term,
+        })
+    }
+
     /// Returns whether this member is a learner, which does not vote. A [replica](Self::is_replica) is one too.
     pub fn is_learner(&self) -> bool {
         self.node.is_learner()

@@ -442,6 +442,8 @@ impl RaftLoop {
         let shared = self.shared.clone();
         let observer = &*shared.options.observer;
         if let Some(change) = effects.role {
+            // A handover explains the change, and the member that has handed over may stop before its next tick.
+            self.publish_health();
             shared.announce(change);
             self.publish_status();
         }

@@ -6,7 +6,8 @@ import { hex, time } from '../format.js';
 import { badge, empty, loaded, table } from '../ui.js';
 
 /**
- * @typedef {{ time_ms: string, kind?: string, member?: string, description: string, is_warning?: boolean }} ClusterEvent
+ * @typedef {{ time_ms: string, kind?: string, member?: string, member_name?: string, description: string,
+ *   is_warning?: boolean }} ClusterEvent
  * @typedef {{ members?: { id: string, name?: string }[] }} Overview
  */
 
@@ -61,8 +62,8 @@ export function eventTable(events, { members = [] }) {
     },
     {
       title: 'Member',
-      cell: ({ member }) =>
-        h('span', { class: 'nowrap' }, member ? members.find(({ id }) => id === member)?.name || hex(member) : 'all'),
+      cell: ({ member, member_name: name }) =>
+        h('span', { class: 'nowrap' }, member ? members.find(({ id }) => id === member)?.name || name || hex(member) : 'all'),
     },
     { title: 'Event', cell: (event) => event.description },
   ];

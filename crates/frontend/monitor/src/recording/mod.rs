@@ -12,6 +12,7 @@ use console::pb::ClientLoad;
 use model::MemberEvent;
 use mvcc::Read;
 use saved_authors::SavedAuthors;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use timeline::{ClusterState, Event};
@@ -24,6 +25,8 @@ const TICK: Duration = Duration::from_secs(1);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// Time between readings of this member's metrics. Shorter, so that no sample finds the same reading as the one before.
 const METRICS_INTERVAL: Duration = Duration::from_secs(9);
+/// Time between two looks that shows that the process has not run. A poll can delay the next look.
+const PAUSE_MIN: Duration = Duration::from_secs(4);
 /// Number of clients that are shown.
 const CLIENTS_MAX: usize = 10;
 /// Time for which a start or a stop waits for the file of events, whose disk can hang.
@@ -108,18 +111,40 @@ impl Recording {
     }
 }
 
+/// Adds to the file what has happened to a member since its [`Recording`] finished, such as the handover before its stop.
+pub async fn save_last_events(node: &node::Handle, data_dir: &Path) {
+    let (happened, member) = (node.events().take(), node.member_id().0);
+    if happened.is_empty() {
+        return;
+    }
+    let mut file = EventsFile::new(data_dir);
+    let save = move || {
+        let mut events = file.load();
+        for (time, event) in happened {
+            events.record(Event::of_member(time.as_millis() as i64, &event).at(member));
+        }
+        file.save(events.to_file());
+    };
+    let _ = tokio::time::timeout(FILE_TIMEOUT, tokio::task::spawn_blocking(save)).await;
+}
+
 async fn observe_cluster(monitor: &Monitor) {
     let (mut ticks, mut samples) = (monitor.interval(TICK), monitor.interval(SAMPLE_INTERVAL));
+    let mut looked = Instant::now();
     loop {
         let is_sample = tokio::select! {
             _ = ticks.tick() => false,
             _ = samples.tick() => true,
         };
-        if observe(monitor) || is_sample {
+        let pause = std::mem::replace(&mut looked, Instant::now()).elapsed();
+        if observe(monitor, pause) || is_sample {
             let time_ms = time_ms();
             let (members, rejections) =
                 tokio::join!(status::members(monitor, false), status::rejections(monitor));
             let recorded = &mut *monitor.recorded.lock();
+            if looked.elapsed() > status::FETCH_TIMEOUT * 3 / 2 {
+                recorded.changes.stalled_in_poll(time_ms);
+            }
             for event in rejections {
                 recorded.events.record(event);
             }
@@ -132,8 +157,8 @@ async fn observe_cluster(monitor: &Monitor) {
     }
 }
 
-/// Records what this member knows by itself. Returns whether the others should be asked at once.
-fn observe(monitor: &Monitor) -> bool {
+/// Records what this member knows by itself, `pause` after the last call. Returns whether the others should be asked at once.
+fn observe(monitor: &Monitor, pause: Duration) -> bool {
     let node = &monitor.node;
     let view = node.view();
     let state = ClusterState {
@@ -147,6 +172,10 @@ fn observe(monitor: &Monitor) -> bool {
     let time_ms = time_ms();
     let recorded = &mut *monitor.recorded.lock();
     recorded.take_events(node);
+    if pause >= PAUSE_MIN {
+        let event = recorded.changes.resumed(time_ms, pause);
+        recorded.add_own(node, event);
+    }
     recorded.changes.observe(time_ms, state, &mut recorded.events)
 }
 

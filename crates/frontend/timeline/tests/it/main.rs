@@ -1,7 +1,8 @@
 //! Events that follow from a series of observations.
 
 use model::pb::etcdserverpb::{AlarmMember, AlarmType, Member};
-use model::pb::quorate::console::v1::{ClusterEvent, MemberOverview, MemberStatus};
+use model::pb::quorate::console::v1::{ClusterEvent, Leadership, MemberOverview, MemberStatus};
+use std::time::Duration;
 use timeline::{Audience, Changes, ClusterState, Event, Events, RecentEvents};
 
 /// Three members that have run for an hour, as member 1 sees them. Member 3 leads.
@@ -44,6 +45,7 @@ impl Cluster {
             changes: Changes::default(),
             events: Events::default(),
         };
+        cluster.report_leadership(0, false);
         assert_eq!(
             cluster.second(),
             ["1 Started. This list begins here.", "3 Elected leader (term 2)."]
@@ -61,7 +63,11 @@ impl Cluster {
         {
             self.changes.polled(self.time_ms, &self.members, &mut self.events);
         }
-        let new = self.events.all().iter().filter(|event| !before.contains(event));
+        let is_old = |event: &ClusterEvent| {
+            let mut before = before.iter();
+            before.any(|old| (old.time_ms, &old.description) == (event.time_ms, &event.description))
+        };
+        let new = self.events.all().iter().filter(|event| !is_old(event));
         let mark = |event: &ClusterEvent| if event.is_warning { "!" } else { "" };
         new.map(|event| format!("{}{} {}", event.member, mark(event), event.description))
             .collect()
@@ -70,6 +76,26 @@ impl Cluster {
     fn elect(&mut self, leader: u64) -> Vec<String> {
         (self.state.leader, self.state.term) = (leader, self.state.term + 1);
         self.second()
+    }
+
+    /// Lets the leader say when and how it was elected, which version 0.6 does not do.
+    fn report_leadership(&mut self, age_ms: i64, is_handed_over: bool) {
+        let leader = &mut self.members[self.state.leader as usize - 1];
+        leader.status.as_mut().unwrap().leadership = Some(Leadership {
+            term: self.state.term,
+            age_ms,
+            is_handed_over,
+        });
+    }
+
+    /// Lets a second pass with a poll, and returns the descriptions of the new events.
+    fn poll(&mut self) -> Vec<String> {
+        let known = self.events.all().len();
+        self.time_ms += 1000;
+        self.changes.polled(self.time_ms, &self.members, &mut self.events);
+        let new = self.events.all()[known..].iter();
+        new.map(|event| format!("{} {}", event.member, event.description))
+            .collect()
     }
 
     fn leader_status(&mut self) -> &mut MemberStatus {
@@ -155,4 +181,106 @@ fn a_member_that_has_never_responded_is_named_once() {
     });
     assert_eq!(counts, [0, 0, 1, 1]);
     assert_eq!(events.all()[0].description, "Does not respond: refused.");
+}
+
+/// Fault: each restart repeats the last election, so a rolling restart looks like a leader that changes all the time.
+#[test]
+fn a_restart_is_no_election() {
+    let started = "1 Started. It has not recorded what happened while it was down.";
+    for (down_ms, age_ms) in [(0, 1000), (60_000, 61_000), (60_000, 30_000)] {
+        let mut cluster = Cluster::new();
+        cluster.changes = Changes::default();
+        cluster.time_ms += down_ms;
+        cluster.report_leadership(age_ms, false);
+        assert_eq!(cluster.second(), [started]);
+    }
+    // An election just before the start is not dated at the start.
+    let mut cluster = Cluster::new();
+    cluster.changes = Changes::default();
+    cluster.time_ms += 60_000;
+    cluster.state.term += 1;
+    cluster.report_leadership(3000, false);
+    assert_eq!(cluster.second(), ["3 Elected leader (term 3).", started]);
+    // All members restart.
+    let mut cluster = Cluster::new();
+    cluster.changes = Changes::default();
+    cluster.time_ms += 60_000;
+    cluster.state.term += 1;
+    cluster.report_leadership(300, false);
+    assert_eq!(cluster.second(), [started, "3 Elected leader (term 3)."]);
+}
+
+/// Fault: a leader that hands over and stops looks like one that has crashed.
+#[test]
+fn the_successor_tells_a_handover_from_a_crash() {
+    for (is_handed_over, expected) in [
+        (
+            true,
+            "2 Elected leader (term 3). The previous leader m3 handed over.",
+        ),
+        (
+            false,
+            "2! Elected leader (term 3). The previous leader m3 has stopped or is cut off.",
+        ),
+    ] {
+        let mut cluster = Cluster::new();
+        cluster.members[2].status = None;
+        (cluster.state.leader, cluster.state.term) = (2, 3);
+        cluster.report_leadership(100, is_handed_over);
+        assert_eq!(cluster.second()[1], expected);
+    }
+}
+
+/// Fault: a member that was frozen or cut off says that the healthy members did not respond.
+#[test]
+fn a_member_does_not_blame_the_others_for_its_own_outage() {
+    let mut cluster = Cluster::new();
+    let healthy = cluster.members.clone();
+    (cluster.members[1].status, cluster.members[2].status) = (None, None);
+    cluster.changes.stalled_in_poll(cluster.time_ms);
+    assert!(cluster.poll().is_empty());
+    cluster.time_ms += 20_000;
+    let _ = cluster.changes.resumed(cluster.time_ms, Duration::from_secs(20));
+    assert!(cluster.poll().is_empty());
+
+    cluster.time_ms += 10_000;
+    assert_eq!(
+        cluster.poll(),
+        ["1 Reaches no other member. Either it is cut off, or they have all stopped."]
+    );
+    assert!(cluster.poll().is_empty());
+    cluster.members[1] = healthy[1].clone();
+    assert_eq!(
+        cluster.poll(),
+        ["1 Reaches other members again.", "3 Does not respond: refused."]
+    );
+}
+
+/// Fault: a member that was paused dates an election at the end of its pause.
+#[test]
+fn an_election_during_a_pause_has_its_own_time() {
+    let mut cluster = Cluster::new();
+    cluster.time_ms += 20_000;
+    let _ = cluster.changes.resumed(cluster.time_ms, Duration::from_secs(20));
+    (cluster.state.leader, cluster.state.term) = (2, 3);
+    cluster.report_leadership(15_000, false);
+    cluster.second();
+    assert_eq!(
+        cluster.events.all().last().unwrap().time_ms,
+        cluster.time_ms - 15_000
+    );
+}
+
+#[test]
+fn a_removed_member_keeps_its_name() {
+    let mut cluster = Cluster::new();
+    cluster.state.members.remove(2);
+    cluster.second();
+    let mut restarted = Events::default();
+    restarted.add_file(&cluster.events.to_file());
+    let of_removed = restarted.all().iter().filter(|event| event.member == 3);
+    assert_eq!(
+        Vec::from_iter(of_removed.map(|event| &event.member_name)),
+        ["m3", "m3"]
+    );
 }

@@ -221,6 +221,8 @@ async fn an_outage_is_diagnosed_with_a_password() {
     prints("endpoint status", &format!("{}, {target}", endpoints[2])).await;
     prints(&format!("move-leader {target}"), "Leadership transferred").await;
 
+    // A member that loses all others at once names none of them.
+    prints("events", &format!("m{frozen}  Does not respond")).await;
     cluster.members[frozen].kill();
     cluster.members[leader].kill();
     let top = prints("top --interval=100ms", "There is no leader: 1 of 3").await;

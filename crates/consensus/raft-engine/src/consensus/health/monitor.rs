@@ -60,6 +60,8 @@ pub struct HealthMonitor {
     /// The leader that has asked this member to take over, and the term that followed.
     predecessor: Option<(u64, u64)>,
     asked_tick: u64,
+    /// The term in `predecessor`, which is kept when that member stops.
+    asked_term: u64,
     successor: Option<u64>,
     /// The members without which the leader could commit nothing. A follower knows that only of itself.
     needed: Vec<u64>,
@@ -93,6 +95,7 @@ impl Default for HealthMonitor {
             down: BTreeMap::new(),
             predecessor: None,
             asked_tick: 0,
+            asked_term: 0,
             successor: None,
             needed: Vec::new(),
             needed_until: 0,
@@ -180,6 +183,7 @@ impl HealthMonitor {
             is_lagging: self.is_lagging(),
             priority: self.priority,
             successor: self.successor,
+            asked_term: self.asked_term,
             is_needed: self.needed.contains(&raft.id()),
             others_lack_quorum: !self.down.is_empty()
                 && raft.is_voter(raft.id())
@@ -266,6 +270,7 @@ impl HealthMonitor {
         if raft.term() == predecessor.1 {
             self.predecessor = Some(predecessor);
             self.asked_tick = raft.now();
+            self.asked_term = raft.term();
         }
     }
 
