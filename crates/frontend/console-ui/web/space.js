@@ -22,12 +22,12 @@ const SHOWN = 50;
  * Returns the list of the largest children.
  * @param {string} prefix In base64.
  * @param {() => void} [onOpen] Called when the user opens a child.
- * @returns {{ close: () => void, view: () => unknown }}
+ * @returns {{ close: () => void, reload: () => void, view: () => unknown }}
  */
 export function spaceList(prefix, onOpen) {
   const level = resource((/** @type {AbortSignal} */ signal) => load(prefix, signal));
   level.reload();
-  return { close: level.close, view: () => loaded(level, (/** @type {Level} */ data) => view(data, onOpen)) };
+  return { close: level.close, reload: level.reload, view: () => loaded(level, (/** @type {Level} */ data) => view(data, onOpen)) };
 }
 
 /**
@@ -73,6 +73,7 @@ function size(node) {
  * @param {() => void} [onclick]
  */
 function view({ nodes = [], total = {}, partial, restricted, lacksHistory }, onclick) {
+  if (nodes.length === 0 && restricted) return empty('No keys that you can read', 'Other keys are not counted.');
   if (nodes.length === 0) return empty('No keys', 'Nothing here uses any space.');
   /** @type {{ title: string, isNumber?: boolean, cell: (node: SizeNode) => unknown }[]} */
   const columns = [

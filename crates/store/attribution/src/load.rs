@@ -6,6 +6,10 @@ use model::pb::quorate::attribution::v1 as pb;
 use std::time::Duration;
 
 const LEVELS_MAX: usize = 4;
+/// What can separate the levels of a key, most telling first.
+pub(crate) const SEPARATORS: &[u8] = b"/:._-";
+/// The start of a range that begins at the first possible key.
+const FIRST_KEY: &[u8] = b"\0";
 
 /// The sender of a request.
 #[derive(Clone, Copy)]
@@ -41,17 +45,25 @@ impl Load {
             Source::User(name) => self.current.users.add(shorten(name).as_bytes(), figures),
             Source::Anonymous(name) => self.current.anonymous.add(shorten(name).as_bytes(), figures),
         }
+        if key == FIRST_KEY {
+            return self.current.prefixes.add(b"", figures);
+        }
         let key = &key[..key.len().min(NAME_BYTES_MAX)];
         // A leading separator is not a level.
-        let mut ends = (1..key.len())
-            .filter(|end| key[*end] == b'/')
-            .take(LEVELS_MAX)
-            .peekable();
-        if ends.peek().is_none() && !key.is_empty() {
-            self.current.prefixes.add(key, figures);
+        let Some((_, rest)) = key.split_first() else {
+            return;
+        };
+        let separator = SEPARATORS.iter().find(|separator| rest.contains(separator));
+        let first_slash = rest.iter().position(|byte| *byte == b'/').unwrap_or(0);
+        // As in `session:7/data`. The other separators are common within the names of levels.
+        let ends_level =
+            |at: &usize| Some(&rest[*at]) == separator || (*at < first_slash && rest[*at] == b':');
+        for at in (0..rest.len()).filter(ends_level).take(LEVELS_MAX) {
+            self.current.prefixes.add(&key[..at + 2], figures);
         }
-        for end in ends {
-            self.current.prefixes.add(&key[..=end], figures);
+        // Such a key may as well have no levels.
+        if separator != Some(&b'/') && rest.last().is_none_or(|last| Some(last) != separator) {
+            self.current.prefixes.add(key, figures);
         }
     }
 

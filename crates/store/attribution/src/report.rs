@@ -1,5 +1,6 @@
 //! Combines the load of several members into one ranking.
 
+use crate::load::SEPARATORS;
 use model::pb::quorate::attribution::v1::LoadRow;
 
 /// Share of a prefix's load at which a longer prefix replaces it.
@@ -25,7 +26,8 @@ pub fn sum_rows(mut rows: Vec<LoadRow>) -> Vec<LoadRow> {
     rows
 }
 
-/// Leaves out each prefix whose load nearly all belongs to one longer prefix. `rows` must be in order of names.
+/// Leaves out each prefix whose load nearly all belongs to one longer prefix, and each key that is only a small part of
+/// its prefix. `rows` must be in order of names.
 pub fn fold_prefixes(rows: &[LoadRow]) -> Vec<LoadRow> {
     let mut kept = Vec::new();
     for (position, row) in rows.iter().enumerate() {
@@ -35,12 +37,31 @@ pub fn fold_prefixes(rows: &[LoadRow]) -> Vec<LoadRow> {
         let dominates = |other: &LoadRow| {
             std::iter::zip(figures(other), figures(row)).all(|(part, all)| part >= DOMINANT_SHARE * all)
         };
-        let is_prefix = row.name.len() > 1 && row.name.ends_with(b"/");
-        if !(is_prefix && longer.any(dominates)) {
+        let is_folded = if is_prefix(&row.name) {
+            longer.any(dominates)
+        } else {
+            is_minor_key(row, rows)
+        };
+        if !is_folded {
             kept.push(row.clone());
         }
     }
     kept
+}
+
+fn is_prefix(name: &[u8]) -> bool {
+    name.len() > 1 && name.last().is_some_and(|last| SEPARATORS.contains(last))
+}
+
+fn is_minor_key(key: &LoadRow, rows: &[LoadRow]) -> bool {
+    let prefixes = (0..key.name.len()).map(|end| &key.name[..end]);
+    let mut found = prefixes
+        .filter(|prefix| is_prefix(prefix))
+        .filter_map(|prefix| rows.binary_search_by(|row| row.name[..].cmp(prefix)).ok());
+    found.any(|at| {
+        std::iter::zip(figures(key), figures(&rows[at]))
+            .all(|(part, all)| part <= (1.0 - DOMINANT_SHARE) * all)
+    })
 }
 
 /// Returns the rows that are among the first `limit` by any figure, most requests first.

@@ -55,7 +55,13 @@ export const loadPage = {
       h('div', { class: 'choice', role: 'group', 'aria-label': 'Period' }, period('Now', false), period('Since startup', true)),
     ),
     h('div', { class: 'rankings' }, loaded(source, view)),
-    h('section', { class: 'card' }, h('h2', {}, 'Largest prefixes'), space?.view()),
+    h(
+      'section',
+      { class: 'card', 'aria-label': 'Largest prefixes' },
+      // Measuring reads the whole history, which is too much to repeat every few seconds.
+      h('div', { class: 'page-head' }, h('h2', {}, 'Largest prefixes'), button('Refresh', () => space?.reload(), undefined)),
+      space?.view(),
+    ),
   ],
 };
 
@@ -92,9 +98,10 @@ function view(load) {
   ];
 }
 
-/** @param {string} name A key without a slash stands for itself. */
+/** @param {string} name A prefix, or a key that has no separator at its end. */
 function prefixLink(name) {
-  if (!atob(name).includes('/')) return keyLink(name);
+  if (!name) return h('a', { href: '#/keys/' }, 'All keys');
+  if (!/.[/:._-]$/s.test(atob(name))) return keyLink(name);
   return h('a', { class: 'mono key', href: `#/keys/${toAddress(name)}*` }, bytesText(name, 300));
 }
 

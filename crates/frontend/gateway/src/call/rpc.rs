@@ -21,7 +21,7 @@ use crate::transport::body::client_body::ClientBody;
 use crate::transport::body::limited_body::LimitedBody;
 use crate::transport::refusal::is_refusal;
 use admission::memory::CallCharge;
-use api::methods::{Kind, Memory, Permission, Recheck, Rpc};
+use api::methods::{Kind, Memory, Permission, Recheck, Rpc, RpcService};
 use api::outcome::Outcome;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response};
@@ -187,7 +187,9 @@ fn unary_response(
     facts: Facts<'_>,
 ) -> Response<RpcBody> {
     let (load, client) = (&connection.rpc_thread.shared.load, &connection.client);
-    if call.method.rules().permission == Permission::Keys {
+    if call.method.rules().permission == Permission::Keys
+        || matches!(call.method.service(), RpcService::Lease | RpcService::Auth)
+    {
         load.count_call(&client.identity, facts.stats, call.outcome, response.body().len());
     }
     RpcBody::response(call, client, Some(charge), response, None, Some(facts))

@@ -4,7 +4,7 @@
 use super::kv::unexpected_response;
 use super::lists;
 use crate::shared::Shared;
-use crate::shared::attribution::address_of;
+use crate::shared::attribution::{address_of, attribute_to};
 use crate::shared::caller::is_status_login;
 use crate::shared::quorum_loss::login_status;
 use crate::status::status;
@@ -91,6 +91,8 @@ macro_rules! commands {
                 if let Err(node::Error::Rejected(cause @ (Rejection::AuthFailed | Rejection::NoPasswordUser))) = &login {
                     self.0.record_login(&address, &user, *cause);
                 }
+                // Anyone can send a name, so a failed login counts for its address.
+                attribute_to(if login.is_ok() { &user } else { "" });
                 let mut response = login.map_err(|error| login_status(&self.0, error, is_go_client))?;
                 self.0.fill(&mut response.header);
                 Ok(Response::new(response))

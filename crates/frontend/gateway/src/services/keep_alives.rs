@@ -11,8 +11,9 @@ use crate::shared::library::Library;
 use crate::shared::rejected_calls::kind_of;
 use crate::status::{rejected, status};
 use crate::transport::client::Phase;
+use admission::client_identity::ClientIdentity;
 use admission::memory::{Charge, ConnectionMemory};
-use attribution::LeaseClient;
+use attribution::{LeaseClient, Usage};
 use futures::Stream;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Rejection};
@@ -40,6 +41,7 @@ pub(super) struct KeepAlives {
     credentials: Credentials,
     /// The client, with the user of its last renewal.
     client: Arc<LeaseClient>,
+    identity: Option<Arc<ClientIdentity>>,
     address: Box<str>,
     library: Library,
     memory: Option<Arc<ConnectionMemory>>,
@@ -66,6 +68,7 @@ impl KeepAlives {
             library: Library::from_headers(request.metadata().as_ref()),
             credentials: Credentials::of(&request),
             client: lease_client(&request),
+            identity: request.extensions().get().cloned(),
             memory: request.extensions().get::<Arc<ConnectionMemory>>().cloned(),
             requests: request.into_inner(),
             end: None,
@@ -154,9 +157,16 @@ impl KeepAlives {
         let can_wait = self
             .renewed
             .is_some_and(|(time, ttl)| (PAUSE_MIN..ttl.saturating_sub(margin)).contains(&time.elapsed()));
-        let client = Arc::clone(&self.client);
+        let (client, identity) = (Arc::clone(&self.client), self.identity.clone());
         Box::pin(async move {
             let caller = shared.identify(&credentials).await?;
+            if let Some(identity) = &identity {
+                let usage = Usage {
+                    requests: ids.len() as u64,
+                    ..Usage::default()
+                };
+                shared.load.count(identity, &caller.username, b"", usage);
+            }
             // Must be read before the renewal. A lease reported as alive must not have been revoked at a revision below
             // the one in the header.
             let header = shared.header();

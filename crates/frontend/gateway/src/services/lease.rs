@@ -7,7 +7,7 @@ use crate::messages::request_body::RequestBody;
 use crate::messages::responses::Responses;
 use crate::messages::small_codec::SmallCodec;
 use crate::shared::Shared;
-use crate::shared::attribution::lease_client;
+use crate::shared::attribution::{attribute_to, lease_client};
 use crate::shared::quorum_loss::single_proposal_status;
 use crate::status::status;
 use api::etcdserverpb::lease_server;
@@ -39,6 +39,7 @@ impl lease_server::Lease for Lease {
         request: Request<pb::LeaseGrantRequest>,
     ) -> Result<Response<pb::LeaseGrantResponse>, Status> {
         let caller = self.0.caller(&request).await?;
+        attribute_to(&caller.username);
         let client = lease_client(&request).with_user(&caller.username);
         let mut response = self
             .0
@@ -56,6 +57,7 @@ impl lease_server::Lease for Lease {
         request: Request<pb::LeaseRevokeRequest>,
     ) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
         let caller = self.0.caller(&request).await?;
+        attribute_to(&caller.username);
         let id = LeaseId(request.get_ref().id);
         let mut response = self
             .0
@@ -82,6 +84,7 @@ impl lease_server::Lease for Lease {
         request: Request<pb::LeaseTimeToLiveRequest>,
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
         let caller = self.0.caller(&request).await?;
+        attribute_to(&caller.username);
         let bytes = match request.get_ref() {
             request if request.keys => self.0.node.leased_key_bytes(LeaseId(request.id)),
             _ => 0,
@@ -102,6 +105,7 @@ impl lease_server::Lease for Lease {
         request: Request<pb::LeaseLeasesRequest>,
     ) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
         let caller = self.0.caller(&request).await?;
+        attribute_to(&caller.username);
         self.0.node.catch_up_with_followers().await;
         let leases = self.0.node.leases(&caller).map_err(status)?;
         Ok(Response::new(pb::LeaseLeasesResponse {

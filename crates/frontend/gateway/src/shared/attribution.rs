@@ -104,6 +104,11 @@ pub(crate) async fn end_windows(shared: Arc<Shared>) {
     }
 }
 
+/// Names the user of the current call for the load, if the node may not do that: it only describes proposals and reads of keys.
+pub(crate) fn attribute_to(user: &str) {
+    RequestStats::update(|stats| user.clone_into(&mut stats.user));
+}
+
 /// Returns the load of a request that only reads.
 #[inline]
 pub(crate) fn read_usage(response_bytes: usize) -> Usage {

@@ -131,3 +131,31 @@ fn rates_name_the_longest_prefix_and_forget_old_windows() {
         ]
     );
 }
+
+/// Fault: a busy prefix is split into its keys, and ranks below a quiet one.
+#[test]
+fn keys_without_a_slash_have_prefixes_too() {
+    let ranked = |keys: &[String]| {
+        let mut load = Load::default();
+        load.add(Source::User("ada"), b"config/web/timeout", request(0), 3);
+        for key in keys {
+            load.add(Source::User("ada"), key.as_bytes(), request(0), 2);
+        }
+        let rows = fold_prefixes(&sum_rows(load.report(true, Duration::ZERO).prefixes));
+        let row = |row: &attribution::pb::LoadRow| format!("{} {}", row.name.escape_ascii(), row.requests);
+        Vec::from_iter(top_rows(rows, 2).iter().map(row))
+    };
+    for (prefix, suffix) in [
+        ("session:", ""),
+        ("session:", "/data"),
+        ("a.b.", ""),
+        ("job_", ""),
+        ("job-", ""),
+    ] {
+        let keys = Vec::from_iter((0..60).map(|number| format!("{prefix}{number}{suffix}")));
+        assert_eq!(ranked(&keys), [&format!("{prefix} 120"), "config/web/ 3"]);
+    }
+    for (key, row) in [("feature-flags", "feature-flags 4"), ("a:", "a: 4"), ("\0", " 4")] {
+        assert_eq!(ranked(&[key.into(), key.into()]), [row, "config/web/ 3"]);
+    }
+}
