@@ -39,6 +39,17 @@ pub fn problems_with_health(overview: &OverviewResponse, health: &[MemberHealth]
 /// Returns everything that is wrong, with its cause if other symptoms can share it.
 fn symptoms(overview: &OverviewResponse, health: &[MemberHealth]) -> Vec<(Option<Cause>, Problem)> {
     let mut found = Found::default();
+    if is_removed(overview) {
+        // The others reject its requests, so they would all seem to be down.
+        found.add(
+            None,
+            Warning,
+            0,
+            "This member was removed from the cluster, and no longer knows its state.".to_owned(),
+            "Ask one of the remaining members.",
+        );
+        return found.symptoms;
+    }
     let has_leader =
         overview.leader != 0 || health.iter().any(|health| !reported::has(health, Kind::NoLeader));
     reported::add_outages(overview, health, &mut found);
@@ -68,6 +79,12 @@ fn symptoms(overview: &OverviewResponse, health: &[MemberHealth]) -> Vec<(Option
     migration(overview, &mut found);
     unchecked(overview, health, &mut found);
     found.symptoms
+}
+
+/// Returns whether the member that reports is missing from its own list of members.
+fn is_removed(overview: &OverviewResponse) -> bool {
+    let own = overview.header.map_or(0, |header| header.member_id);
+    own != 0 && !overview.members.is_empty() && overview.members.iter().all(|member| member.id != own)
 }
 
 /// Returns the kinds of the problems that follow from the figures of one member.
@@ -272,13 +289,21 @@ fn alarms(overview: &OverviewResponse, health: &[MemberHealth], found: &mut Foun
                         .map(|status| percent(status.db_in_use_bytes, status.db_quota_bytes))
                 });
                 let health = health.iter().max_by_key(|health| health.history_bytes);
-                let steps = space::advice(
-                    fullest.and_then(|member| member.status.as_ref()),
-                    health,
-                    " and `quoratectl alarm disarm`",
-                );
+                let status = fullest.and_then(|member| member.status.as_ref());
+                let has_room = status.is_some_and(|status| space::has_room(status, health));
+                let steps = if has_room {
+                    "There is room again. Run `quoratectl alarm disarm`.".to_owned()
+                } else {
+                    space::advice(status, health, " and `quoratectl alarm disarm`")
+                };
                 let description = "The store is full, and the cluster rejects writes.".to_owned();
-                let problem = found.add_kind(Kind::StoreFull, alarm.member_id, description);
+                let problem = found.add_kind(Kind::StoreFull, 0, description);
+                if has_room {
+                    problem.description =
+                        "The cluster still rejects writes, because its store was full.".to_owned();
+                    // Only the link, because the usual advice is to raise the quota.
+                    problem.advice = format!("\n{}", problem.advice.lines().last().unwrap_or_default());
+                }
                 problem
                     .advice
                     .insert_str(0, &format!("{first}Reads and deletions still work. {steps} "));
@@ -318,7 +343,10 @@ fn check(member: &MemberOverview, status: &MemberStatus, health: Option<&MemberH
         let problem = found.add_kind(
             Kind::StoreFillsUp,
             member.id,
-            format!("The store of {name} has reached {used} % of its quota."),
+            format!(
+                "The store of member {} has reached {used} % of its quota.",
+                name_or_id(member)
+            ),
         );
         problem.advice = match is_advised {
             true => String::new(),
@@ -330,7 +358,10 @@ fn check(member: &MemberOverview, status: &MemberStatus, health: Option<&MemberH
         let problem = found.add_kind(
             Kind::DiskFillsUp,
             member.id,
-            format!("The disk of {name} has only {free} % free space."),
+            format!(
+                "The disk of member {} has only {free} % free space.",
+                name_or_id(member)
+            ),
         );
         problem.set_severity(if free < 2 { Critical } else { Warning });
     }

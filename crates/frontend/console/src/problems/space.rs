@@ -1,7 +1,15 @@
 //! The advice for a store near its quota, by what fills it.
 
-use super::USED_PERCENT;
+use super::{USED_PERCENT, percent};
 use crate::pb::{MemberHealth, MemberStatus};
+
+/// Returns whether a store would accept writes without its alarm, for example because its quota was raised.
+pub(super) fn has_room(status: &MemberStatus, health: Option<&MemberHealth>) -> bool {
+    // With `compact-when-full`, only the current keys count.
+    let live = health.map(|health| health.live_bytes).filter(|live| *live > 0);
+    let size = live.unwrap_or(status.db_bytes.max(status.db_in_use_bytes));
+    percent(size, status.db_quota_bytes) < USED_PERCENT
+}
 
 /// `then` follows the commands that free the space.
 pub(super) fn advice(status: Option<&MemberStatus>, health: Option<&MemberHealth>, then: &str) -> String {

@@ -133,7 +133,7 @@ fn outages_name_existing_sections_of_the_manual() {
         for reference in references {
             let (page, rest) = reference.split_once('#').unwrap();
             let anchor = rest.split(['.', '\n']).next().unwrap();
-            let title = format!("## {}\n", anchor.replace('-', " "));
+            let title = format!("# {}\n", anchor.replace('-', " "));
             let page =
                 std::fs::read_to_string(format!("{}/../../../docs/{page}", env!("CARGO_MANIFEST_DIR")));
             let page = page.unwrap().to_lowercase();
@@ -198,9 +198,9 @@ fn limits_alarms_and_versions_are_checked() {
         descriptions(&overview),
         [
             "Critical The store is full, and the cluster rejects writes.",
-            "Critical The disk of Member m2 has only 1 % free space.",
+            "Critical The disk of member m2 has only 1 % free space.",
             "Warning Member m2 is 6000 log entries behind the leader.",
-            "Warning The store of Member m2 has reached 90 % of its quota.",
+            "Warning The store of member m2 has reached 90 % of its quota.",
             "Warning Member m2 uses 99 % of its memory limit.",
             "Warning The members have different versions: 3.7.1, 3.8.0.",
         ]
@@ -349,4 +349,39 @@ fn history_is_no_problem_if_the_member_discards_it() {
     assert!(found(0)[0].advice.contains("set `compact-when-full`"));
     assert_eq!(found(10), []);
     assert!(found(88)[0].advice.contains("delete those that are not needed"));
+}
+
+/// Fault: the member that was just removed reports a lost quorum, and points to a forced recovery.
+#[test]
+fn a_removed_member_blames_nobody() {
+    let mut overview = cluster(2);
+    overview.header.get_or_insert_default().member_id = 3;
+    overview
+        .members
+        .iter_mut()
+        .for_each(|member| member.status = None);
+    assert_eq!(
+        descriptions(&overview),
+        ["Warning This member was removed from the cluster, and no longer knows its state."]
+    );
+}
+
+/// Fault: a full store is blamed on one member, or the advice to raise the quota stays after that was done.
+#[test]
+fn the_advice_for_a_full_store_follows_the_quota() {
+    let mut overview = cluster(1);
+    overview.alarms.push(AlarmMember {
+        member_id: 1,
+        alarm: AlarmType::Nospace as i32,
+    });
+    let raised = problems(&overview).remove(0);
+    overview.members[0].status.as_mut().unwrap().db_quota_bytes = 10;
+    let full = problems(&overview).remove(0);
+    assert_eq!((full.member, raised.member), (0, 0));
+    assert!(full.advice.contains("raise `quota-backend-bytes`"), "{full:?}");
+    assert!(
+        raised.advice.contains("alarm disarm") && !raised.advice.contains("raise"),
+        "{raised:?}"
+    );
+    assert!(raised.advice.contains("See docs/full-store.md"), "{raised:?}");
 }

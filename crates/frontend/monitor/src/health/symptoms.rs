@@ -177,9 +177,15 @@ fn link(metrics: &Interval<'_>, to: u64, before: &[Link]) -> Link {
 
 /// Streams and waits for a lock often end with the deadline of their client, and installers repeat a change of members
 /// until the cluster allows it. A health probe fails during every election, which has findings of its own.
+/// The console's own queries say nothing about applications, and the page that sends them shows their errors.
 fn is_short_call(series: &Series<'_>) -> bool {
     series.label("grpc_type") == "unary"
-        && series.label("grpc_service") != "etcdserverpb.Cluster"
+        && ![
+            "etcdserverpb.Cluster",
+            "quorate.console.v1.Console",
+            "quorate.attribution.v1.Attribution",
+        ]
+        .contains(&series.label("grpc_service"))
         && !["Lock", "Campaign", "Defragment", "Check"].contains(&series.label("grpc_method"))
 }
 
@@ -267,6 +273,26 @@ fn used_quotas(metrics: &Interval<'_>) -> Option<String> {
 mod tests {
     use super::*;
     use prometheus::{Histogram, HistogramOpts, IntCounterVec, Opts, Registry};
+
+    /// Fault: opening the Load page during an outage causes a problem of its own.
+    #[test]
+    fn failed_queries_of_the_console_are_no_problem() {
+        let labels = ["grpc_type", "grpc_service", "grpc_method", "grpc_code"];
+        let calls = IntCounterVec::new(Opts::new("grpc_server_handled_total", "help"), &labels).unwrap();
+        let (registry, mut symptoms) = (Registry::new(), Symptoms::default());
+        registry.register(Box::new(calls.clone())).unwrap();
+        for (service, method, problems) in [
+            ("quorate.attribution.v1.Attribution", "Sizes", 0),
+            ("quorate.console.v1.Console", "Tree", 0),
+            ("etcdserverpb.KV", "Range", 1),
+        ] {
+            calls
+                .with_label_values(&["unary", service, method, "Unavailable"])
+                .inc();
+            symptoms.read(registry.gather(), &[], 0);
+            assert_eq!(symptoms.findings.len(), problems, "{method}");
+        }
+    }
 
     #[test]
     fn problems_begin_and_end_with_their_symptoms() {
