@@ -148,6 +148,12 @@ impl Server {
 }
 
 fn file(name: &str) -> Response<Body> {
+    if name == "docs" {
+        let mut response = whole(StatusCode::TEMPORARY_REDIRECT, TEXT, "");
+        let location = HeaderValue::from_static("docs/");
+        response.headers_mut().insert("location", location);
+        return response;
+    }
     match console_ui::find(name) {
         Some(page) => whole(StatusCode::OK, page.content_type, page.content.into_owned()),
         None => not_found(),

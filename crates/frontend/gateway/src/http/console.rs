@@ -44,6 +44,9 @@ pub(super) fn handle(
         response.headers_mut().insert(header::LOCATION, location);
         return response;
     };
+    if path == "docs" {
+        return to_manual();
+    }
     page(path, headers)
 }
 
@@ -52,6 +55,10 @@ pub(super) fn manual(method: &Method, path: &str, headers: &HeaderMap) -> Respon
     if path != "/console/" {
         return handle(method, path, headers, true);
     }
+    to_manual()
+}
+
+fn to_manual() -> Response<ResponseBody> {
     let mut response = text(StatusCode::TEMPORARY_REDIRECT, "");
     response
         .headers_mut()
@@ -102,6 +109,11 @@ mod tests {
     fn only_whole_path_segments_belong_to_the_console() {
         assert!(is_console_path("/console") && is_console_path("/console/") && is_console_path("/console/x"));
         assert!(!is_console_path("/consoles") && !is_console_path("/v3/console/tree"));
+    }
+
+    #[test]
+    fn the_manual_is_found_without_its_final_slash() {
+        assert_eq!(get("/console/docs").headers()[header::LOCATION], "docs/");
     }
 
     #[test]
