@@ -78,6 +78,7 @@ pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Re
         "kv/txn" => unary!(txn),
         "lease/leases" => unary!(lease_leases),
         "lease/timetolive" => unary!(lease_time_to_live),
+        "maintenance/transfer-leadership" => unary!(move_leader),
         _ => {
             return Err(CallError::new(
                 UNIMPLEMENTED,

@@ -68,6 +68,7 @@ files! {
     "import.js",
     "importparts.js",
     "instances.js",
+    "joining.js",
     "jsoncheck.js",
     "linediff.js",
     "lineends.js",

@@ -162,6 +162,23 @@ export function ownMember() {
   return overview.data?.members?.find((member) => member.id === id);
 }
 
+/** @type {string | undefined} The member that this page has removed last. */
+let removed;
+
+/**
+ * Notes the removal of a member, which may stop before it reports that.
+ * @param {string} id
+ */
+export function noteRemoval(id) {
+  removed = id;
+}
+
+/** Returns whether the latest overview comes from a member that was removed, and so says nothing about the cluster. */
+export function isFromRemoved() {
+  const id = overview.data?.header?.member_id;
+  return Boolean(id) && members().length > 0 && (id === removed || !ownMember());
+}
+
 function record(response) {
   const own = response.members?.find((member) => member.id === response.header?.member_id);
   api.setLocal(!Number(response.leader) || Boolean(own?.is_learner && !replicaOf(own, response)));

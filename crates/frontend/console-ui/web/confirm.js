@@ -25,7 +25,7 @@ import { announce, button, dialog, failureView, field } from './ui.js';
 /**
  * @typedef {object} Effect
  * @property {unknown[]} lines What the change will do. Each is a paragraph, unless it is a `div` or `ul`.
- * @property {string} [refusal] Why it cannot be made.
+ * @property {unknown} [refusal] Why it cannot be made.
  * @property {string | null} [action] Replaces the label of the button. With `null`, there is nothing to confirm.
  */
 /**

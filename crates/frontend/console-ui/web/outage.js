@@ -8,7 +8,7 @@ import { h } from './dom.js';
 import * as session from './session.js';
 import { button } from './ui.js';
 
-/** @typedef {{ name?: string, client_urls?: string[] }} Member */
+/** @typedef {{ name?: string, client_urls?: string[], status?: object }} Member */
 /** @typedef {Error & { needsLogin?: boolean }} Cause */
 
 /**
@@ -18,6 +18,7 @@ import { button } from './ui.js';
 export function outageNotice(showsProblems) {
   /** @type {{ failure: Cause | null, unavailable: Cause | null, unavailableUntil: number }} */
   const { failure, unavailable, unavailableUntil } = connection.state;
+  if (cluster.isFromRemoved() && !(session.isFixed && failure)) return removedNotice();
   const cause = failure ?? cluster.obstacle();
   // The login form explains that.
   if (cause && !cause.needsLogin && !cluster.overview.failure) return noResponse(cause, Boolean(failure));
@@ -40,6 +41,34 @@ export function outageNotice(showsProblems) {
     h('strong', {}, 'The cluster cannot serve requests right now'),
     `: ${unavailable?.message}. Retrying…`,
   );
+}
+
+function removedNotice() {
+  const next = session.isFixed ? 'Waiting for another endpoint of quoratectl…' : ['It no longer knows the state of the cluster.', otherMembers()];
+  return h(
+    'div',
+    { class: 'notice warning', role: 'alert' },
+    h('p', { class: 'notice-title' }, 'This member was removed from the cluster.'),
+    h('p', { class: 'advice' }, next),
+  );
+}
+
+/**
+ * Returns a link to a page of the manual.
+ * @param {string} page Such as `docs/emergency.md#no-quorum`.
+ * @param {string} [base] The address of another member's console.
+ */
+export function manualLink(page, base = '') {
+  return h('a', { href: base + page, target: '_blank' }, page);
+}
+
+/**
+ * Returns the address of a member's console, if this page can link to it.
+ * @param {Member} member
+ */
+export function consoleOf(member) {
+  const url = !session.isFixed && member.client_urls?.find((url) => /^https?:/.test(url));
+  return url ? `${url}/console/` : undefined;
 }
 
 /**
@@ -69,19 +98,21 @@ function noResponse(cause, isServerLost) {
           h('p', {}, 'Members that this page cannot reach may still be working.', otherMembers()),
           h('p', {}, 'Safe: check the processes and their logs, and start members that have stopped.'),
           h('p', {}, 'Not safe yet: forcing a new cluster, a restore, or deleting data.'),
-          h('p', {}, 'See docs/emergency.md#no-member-responds'),
+          h('p', { class: 'advice' }, 'See ', manualLink('docs/emergency.md#no-member-responds', otherConsoles()[0]?.address)),
         ],
     isServerLost && button('Retry now', connection.retry, undefined),
   );
 }
 
-/** Returns links to the consoles of the other members. */
-function otherMembers() {
+/** Returns the consoles of the other members, beginning with those that have responded last time. */
+function otherConsoles() {
   /** @type {Member[]} */
-  const members = session.isFixed ? [] : cluster.members();
-  const links = members.flatMap((member) => {
-    const url = member !== cluster.ownMember() && member.client_urls?.find((url) => /^https?:/.test(url));
-    return url ? [' ', h('a', { href: `${url}/console/${location.hash}` }, member.name)] : [];
-  });
+  const others = cluster.members().filter((/** @type {Member} */ member) => member !== cluster.ownMember() && consoleOf(member));
+  others.sort((a, b) => Number(!a.status) - Number(!b.status));
+  return others.map((member) => ({ name: member.name, address: consoleOf(member) }));
+}
+
+function otherMembers() {
+  const links = otherConsoles().flatMap(({ name, address }) => [' ', h('a', { href: address + location.hash }, name)]);
   return links.length > 0 && [' Other members:', links];
 }

@@ -37,3 +37,12 @@ export function quorumText(members) {
   const spare = responding - quorum;
   return `${numbers} ${spare > 0 ? `The cluster survives ${plural(spare, 'failure')}.` : 'The next failure stops the cluster.'}`;
 }
+
+/**
+ * Returns whether the members that respond would be a quorum with one more voter. Members demand that even for a learner,
+ * unless there is only one voter.
+ * @param {Member[]} members
+ */
+export function mayGrow(members) {
+  return tally(members).voters === 1 || mayHaveQuorum([...members, {}]);
+}

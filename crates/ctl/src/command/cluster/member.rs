@@ -176,7 +176,12 @@ fn initial_cluster(name: &str, response: &MemberAddResponse) -> String {
     let new = response.member.as_ref().map_or(0, |member| member.id);
     let mut parts = Vec::new();
     for member in &response.members {
-        let name = if member.id == new { name } else { &member.name };
+        let name = match &*member.name {
+            _ if member.id == new => name.to_owned(),
+            // A member gets its name at its first start. Any name will do here, because members are matched by their URLs.
+            "" => format!("{:x}", member.id),
+            known => known.to_owned(),
+        };
         parts.extend(member.peer_urls.iter().map(|url| format!("{name}={url}")));
     }
     parts.join(",")

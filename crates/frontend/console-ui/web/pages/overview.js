@@ -6,7 +6,8 @@ import { h, redraw } from '../dom.js';
 import { bytes, count, duration, measured, percent } from '../format.js';
 import { linksCard } from '../links.js';
 import { memberCharts } from '../membercharts.js';
-import { membersCard } from '../members.js';
+import { membersCard, rights } from '../members.js';
+import { manualLink } from '../outage.js';
 import * as session from '../session.js';
 import { clientsCard, stateCard } from '../state.js';
 import { badge, button, loaded, meter, table } from '../ui.js';
@@ -32,15 +33,18 @@ const SPANS = [
 const EVENTS_SHOWN = 5;
 /** A warning that repeats within this time continues an incident, which has one line on the charts. */
 const REPEAT_MS = 5 * 60_000;
+// Enough for any IPv4 address.
+const URL_CHARS = 29;
 // Columns of the members that the status in etcd's API fills.
 const BASIC_COLUMNS = 5;
 
 let spanMax = SPANS[1][1];
 
 export const overviewPage = {
-  open() {},
-  close() {},
-  view: () => loaded(cluster.overview, overview),
+  open: rights.reload,
+  close: rights.close,
+  // The notice above the page has all that is still true.
+  view: () => (cluster.isFromRemoved() ? h('h1', {}, 'Overview') : loaded(cluster.overview, overview)),
 };
 
 function overview(data) {
@@ -167,7 +171,16 @@ function withCode(text) {
 /** Returns the text with links to the pages of the manual that it names. */
 function withLinks(text) {
   const parts = text.split(/\b(docs\/[\w-]+\.md(?:#[\w-]+)?)/);
-  return parts.map((part, i) => (i % 2 ? h('a', { href: part, target: '_blank' }, part) : part));
+  return parts.map((part, i) => (i % 2 ? manualLink(part) : part));
+}
+
+/**
+ * Returns a URL on a line of its own. Only a long host name is wrapped.
+ * @param {string} url
+ */
+function urlView(url) {
+  const end = url.length > URL_CHARS ? url.lastIndexOf(':') : 0;
+  return h('div', {}, url.slice(0, end), h('span', { class: 'nowrap' }, url.slice(end).slice(0, URL_CHARS)), url.slice(end + URL_CHARS));
 }
 
 function columns(data) {
@@ -194,8 +207,8 @@ function columns(data) {
     {
       title: 'Addresses',
       cell: (member) => [
-        h('div', { class: 'mono' }, (member.client_urls ?? []).join(' ')),
-        h('div', { class: 'mono muted', title: 'Peer URLs' }, (member.peer_urls ?? []).join(' ')),
+        h('div', { class: 'mono' }, (member.client_urls ?? []).map(urlView)),
+        h('div', { class: 'mono muted', title: 'Peer URLs' }, (member.peer_urls ?? []).map(urlView)),
       ],
     },
     { title: 'Version', cell: known((status) => status.quorate_version || `API ${status.version}`) },

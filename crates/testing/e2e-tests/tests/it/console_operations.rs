@@ -132,9 +132,7 @@ async fn users_roles_and_members_are_changed_with_a_confirmation() {
     let learner = members.lines().find(|line| line.ends_with("true")).unwrap();
     let id = learner.split(',').next().unwrap();
     press(&mut tab, &format!("Promote {id}")).await;
-    tab.click("dialog button", "Promote").await;
-    tab.wait_for_text("Not promoted: etcdserver: can only promote a learner member which is in sync")
-        .await;
+    tab.wait_for_text("Start it first. A learner must catch up").await;
     press(&mut tab, "Close").await;
     press(&mut tab, &format!("Remove {id}")).await;
     confirm(&mut tab, &[], "Remove").await;

@@ -3,6 +3,7 @@
 //! `QUORATE_AXE` names the file `axe.min.js` of the npm package `axe-core`, which checks the accessibility of the pages.
 
 mod attribution;
+mod cluster;
 mod configuration;
 mod editing;
 mod key_tree;
@@ -66,6 +67,21 @@ async fn wait_for_match(tab: &mut Tab, selector: &str, pattern: &str) {
     tab.wait_for(&condition).await;
 }
 
+/// Becomes a candidate as Go's client does, without waiting for the turn.
+async fn join_election(client: &mut Client, election: &str, value: &str, lease: i64) {
+    use etcd_client::{Compare, CompareOp, Txn, TxnOp};
+    let key = format!("{election}/{lease:x}");
+    let txn = Txn::new()
+        .when([Compare::create_revision(&*key, CompareOp::Equal, 0)])
+        .and_then([TxnOp::put(
+            &*key,
+            value,
+            Some(PutOptions::new().with_lease(lease)),
+        )])
+        .or_else([TxnOp::get(&*key, None)]);
+    client.txn(txn).await.unwrap();
+}
+
 /// Writes keys that make every page show something.
 async fn seed(client: &mut Client) {
     for limits in [
@@ -88,10 +104,7 @@ async fn seed(client: &mut Client) {
             .unwrap()
             .id();
         let attached = || Some(PutOptions::new().with_lease(lease));
-        client
-            .put(format!("elections/scheduler/{lease:x}"), name, attached())
-            .await
-            .unwrap();
+        join_election(client, "elections/scheduler", name, lease).await;
         client
             .put(format!("locks/backup/{lease:x}"), "", attached())
             .await
