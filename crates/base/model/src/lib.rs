@@ -4,6 +4,7 @@
 //! A [`Command`] is what the log contains, and a [`Response`] or [`Rejection`] is what it returns. The messages of
 //! `proto/` are in [`pb`].
 
+mod change_tag;
 mod command;
 mod finding;
 mod id;
@@ -23,6 +24,7 @@ pub mod pb {
     include!(concat!(env!("OUT_DIR"), "/pb.rs"));
 }
 
+pub use change_tag::ChangeTag;
 pub use command::{Command, DecodeError, Request, RequestKind};
 pub use id::{ClusterId, LeaseId, LogIndex, MemberId, Term};
 pub use key_range::KeyRange;

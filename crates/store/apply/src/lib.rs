@@ -9,6 +9,7 @@
 
 mod alarms;
 mod applied_state;
+pub mod changes;
 mod entry;
 mod error;
 mod meta;

@@ -41,9 +41,16 @@ impl ConsistentIndex {
 
     /// Adds the rows to a batch. `with_configuration` must be set if the configuration has changed.
     pub fn store(&self, batch: &mut Batch, with_configuration: bool) {
+        self.store_changed(batch, true, with_configuration);
+    }
+
+    /// Adds the index to a batch, and the other rows if they have changed.
+    pub(crate) fn store_changed(&self, batch: &mut Batch, with_term: bool, with_configuration: bool) {
         let number = |number: u64| Bytes::copy_from_slice(&number.to_be_bytes());
         batch.put(ColumnFamily::Meta, INDEX, number(self.index.0));
-        batch.put(ColumnFamily::Meta, TERM, number(self.term.0));
+        if with_term {
+            batch.put(ColumnFamily::Meta, TERM, number(self.term.0));
+        }
         if with_configuration {
             batch.put(ColumnFamily::Meta, CONFIGURATION, self.configuration.clone());
         }

@@ -3,6 +3,7 @@
 mod memory;
 
 use crate::applied_state::{AppliedState, LeaseKeys};
+use crate::changes::Recorder;
 use crate::error::ApplyError;
 use crate::terms::AppliedTerms;
 use crate::txn::{self, header};
@@ -15,7 +16,9 @@ use lease::{Lessor, rows};
 use membership::{Change, Cluster, Raise, RowFamily, SiteChange, Version};
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
-use model::{ClusterId, Command, LeaseId, LogIndex, MemberId, Rejection, Request, Response, Revision, Term};
+use model::{
+    ChangeTag, ClusterId, Command, LeaseId, LogIndex, MemberId, Rejection, Request, Response, Revision, Term,
+};
 use mvcc::{Past, RevisionChanges, Store, Writer};
 use parking_lot::Mutex;
 use seeded_bugs::{SeededBug, seeded_bug};
@@ -84,6 +87,9 @@ pub struct StateMachine {
     alarms: Alarms,
     applied: ConsistentIndex,
     terms: AppliedTerms,
+    changes: Recorder,
+    /// Whether the batch begins a term.
+    term_changed: bool,
     /// Whether the batch changes the raft configuration.
     configuration_changed: bool,
     /// Number of entries in the batch.
@@ -127,6 +133,8 @@ impl StateMachine {
             terms: ArcSwap::from_pointee(terms.as_of(&applied)),
         };
         Ok(StateMachine {
+            changes: Recorder::load(&writer.view())?,
+            term_changed: false,
             options,
             store,
             writer,
@@ -156,6 +164,7 @@ impl StateMachine {
         self.alarms = loaded.alarms;
         self.applied = loaded.applied;
         self.terms = loaded.terms;
+        self.changes = Recorder::load(&self.writer.view())?;
         self.state.terms.store(Arc::new(self.terms.as_of(&self.applied)));
         self.configuration_changed = false;
         self.entries = 0;
@@ -321,7 +330,7 @@ impl StateMachine {
     /// Writes and publishes the applied entries as one batch. Returns their changes by revision.
     #[seeded_bug(
         SeededBug::AuthWithoutAppliedIndex,
-        self.applied.store(..) => if Arc::ptr_eq(&self.state.auth.load(), self.auth.snapshot()) { _ }
+        self.applied.store_changed(..) => if Arc::ptr_eq(&self.state.auth.load(), self.auth.snapshot()) { _ }
     )]
     pub fn commit(&mut self) -> Result<Vec<Arc<RevisionChanges>>, Error> {
         if self.entries == 0 {
@@ -329,7 +338,9 @@ impl StateMachine {
         }
         failpoint::point!("commitBeforePreCommitHook");
         self.applied
-            .store(self.writer.batch(), self.configuration_changed);
+            .store_changed(self.writer.batch(), self.term_changed, self.configuration_changed);
+        let revision = self.writer.revision();
+        self.changes.store(self.writer.batch(), revision);
         let terms = self.terms.store(self.writer.batch(), &self.applied);
         for (key, value) in self
             .state
@@ -348,6 +359,7 @@ impl StateMachine {
         failpoint::point!("afterCommit");
         self.entries = 0;
         self.auth_bytes = 0;
+        self.term_changed = false;
         self.configuration_changed = false;
         failpoint::point!("applyBeforePublish");
         if let Some(terms) = terms {
@@ -372,6 +384,7 @@ impl StateMachine {
         }
         if term != self.applied.term {
             self.state.lessor.lock().begin_term();
+            self.term_changed = true;
         }
         self.terms.push(&self.applied, term.0, request);
         self.applied.index = index;
@@ -427,12 +440,12 @@ impl StateMachine {
             Request::DeleteRange(delete) => {
                 self.write(|write| Ok(Response::DeleteRange(write.delete_range(delete, client)?)))
             }
-            Request::Txn(request) => {
-                self.write(|write| Ok(Response::Txn(txn::execute(write, request, client)?)))
-            }
+            Request::Txn(request) => self.txn(request, &command.username, client),
             Request::Range(range) => self.range(range, client),
             Request::Compaction(compaction) => {
-                self.writer.compact(Revision(compaction.revision))?;
+                let revision = Revision(compaction.revision);
+                self.writer.compact(revision)?;
+                self.changes.compact(self.writer.batch(), revision);
                 Ok(Response::Compaction(pb::CompactionResponse {
                     header: self.header(),
                 }))
@@ -497,6 +510,21 @@ impl StateMachine {
         let response = run(&mut write)?;
         self.response_dropped = write.response_dropped;
         self.stats.add(write.finish());
+        Ok(response)
+    }
+
+    fn txn(
+        &mut self,
+        request: &pb::TxnRequest,
+        user: &str,
+        client: Client<'_>,
+    ) -> Result<Response, ApplyError> {
+        let before = self.writer.revision();
+        let response = self.write(|write| Ok(Response::Txn(txn::execute(write, request, client)?)))?;
+        let revision = self.writer.revision();
+        if let Some(tag) = ChangeTag::of(request).filter(|_| revision > before) {
+            self.changes.record(self.writer.batch(), revision, tag, user);
+        }
         Ok(response)
     }
 

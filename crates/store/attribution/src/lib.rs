@@ -9,7 +9,7 @@
 //! The log and the store have no room for addresses or times, which is why each member remembers its own observations:
 //!
 //! - **Authors.** Each log entry names its user, so every member can record who created a revision. Revisions that arrive
-//!   in a snapshot have no author.
+//!   in a snapshot have no author, except for those of bulk operations, which the store records.
 //! - **Times.** A member notes its revision once a second. After a start, a pause or a leader change, it first passes a
 //!   read barrier, so that it doesn't mistake old entries for new ones.
 //! - **Restarts.** Authors and times are saved at shutdown and every five seconds, or less often if the file is large. The

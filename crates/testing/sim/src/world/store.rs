@@ -361,6 +361,7 @@ fn is_replicated(family: ColumnFamily, key: &[u8]) -> bool {
                 | b"applied_index"
                 | b"applied_term"
                 | b"terms"
+                | b"changes-known"
         ),
         ColumnFamily::Current | ColumnFamily::Log | ColumnFamily::Versions | ColumnFamily::Counts => false,
     }
