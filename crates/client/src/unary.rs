@@ -171,6 +171,9 @@ calls! {
         /// Returns the watchers of a key.
         #[doc(hidden)]
         Idempotent watchers(attribution::WatchersRequest) -> attribution::WatchersResponse;
+        /// Returns the revisions that make up one change.
+        #[doc(hidden)]
+        Idempotent describe_change(attribution::DescribeChangeRequest) -> attribution::DescribeChangeResponse;
     }
     SitesClient {
         /// Takes the next step of a switch to other voters. The endpoint must be the leader.

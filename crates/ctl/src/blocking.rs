@@ -1,12 +1,18 @@
 //! A client with blocking calls, for the crate `restore-prefix`.
 
 use crate::exit::Failure;
+use crate::replay::Replay;
+use bytes::Bytes;
 use client::Client;
 use client::pb::etcdserverpb::{
     HashKvRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse, StatusRequest, TxnRequest,
 };
-use model::{Code, Rejection, sentences};
-use restore_prefix::{CallError, Cluster};
+use client::pb::mvccpb::KeyValue;
+use client::pb::quorate::attribution::v1::{DescribeChangeRequest, DescribeChangeResponse};
+use model::{Code, KeyRange, Rejection, sentences};
+use prost::Message;
+use restore_prefix::{CallError, Cluster, EventVisitor, History, Kv, Revisions};
+use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::runtime::Handle;
 
@@ -27,6 +33,12 @@ impl BlockingClient {
             runtime,
             last_error: Arc::default(),
         }
+    }
+
+    /// Returns the commands that undo `revisions`, whose keys are under `prefixes`. `program` selects the cluster.
+    pub fn undo_commands(&self, program: &str, revisions: &Revisions, prefixes: &[Bytes]) -> String {
+        let commands = crate::undo::commands(&self.client, program, revisions, prefixes);
+        self.runtime.block_on(commands)
     }
 
     /// Adds the error of the last failed call to a failure that quotes it. [`CallError`] keeps only its text.
@@ -51,7 +63,7 @@ impl BlockingClient {
     fn convert(&self, error: client::Error) -> CallError {
         let certain = [
             Rejection::Compacted,
-            Rejection::LeaseNotFound,
+            Rejection::FutureRevision,
             Rejection::PermissionDenied,
             Rejection::TooManyOps,
             Rejection::RequestTooLarge,
@@ -82,9 +94,9 @@ impl Cluster for BlockingClient {
             })
     }
 
-    fn txn(&mut self, request: TxnRequest) -> Result<bool, CallError> {
+    fn txn(&mut self, request: TxnRequest) -> Result<Option<i64>, CallError> {
         match self.runtime.block_on(self.client.txn(request)) {
-            Ok(response) => Ok(response.succeeded),
+            Ok(response) => Ok((response.succeeded).then(|| crate::context::revision(&response.header))),
             // A request far above the server's limit. An exceeded quota has the same code.
             Err(client::Error::Rejected { message, .. })
                 if sentences::reports_oversized_message(&message) =>
@@ -111,5 +123,44 @@ impl Cluster for BlockingClient {
         self.runtime
             .block_on(hash)
             .is_err_and(|error| error.is(Rejection::FutureRevision))
+    }
+}
+
+impl History for BlockingClient {
+    fn describe(&mut self, revision: i64) -> Result<Option<DescribeChangeResponse>, CallError> {
+        let call = self.client.describe_change(DescribeChangeRequest { revision });
+        match self.runtime.block_on(call) {
+            Err(error) if error.is_unimplemented() => Ok(None),
+            result => result.map(Some).map_err(|error| self.convert(error)),
+        }
+    }
+
+    fn events(
+        &mut self,
+        range: &KeyRange,
+        revisions: &Revisions,
+        visit: &mut EventVisitor<'_>,
+    ) -> Result<io::Result<()>, CallError> {
+        let Some((first, last)) = revisions.bounds().map(|bounds| bounds.into_inner()) else {
+            return Ok(Ok(()));
+        };
+        let convert = |kv: KeyValue| Kv::decode(kv.encode_to_vec().into()).map_err(io::Error::other);
+        let replay = async {
+            // From the revision before, so that the watch fails if the previous versions are compacted.
+            let mut replay = Replay::begin(&self.client, range, (first - 1).max(1)..=last, true).await?;
+            while let Some(event) = replay.event().await? {
+                let before = event.prev_kv.map(convert).transpose();
+                if let Err(error) = before.and_then(|before| visit(before, convert(event.kv)?)) {
+                    return Ok(Err(error));
+                }
+            }
+            Ok(Ok(()))
+        };
+        self.runtime.block_on(replay).map_err(|error| match error {
+            client::Error::WatchEnded(end) if end.compact_revision > 0 => {
+                CallError::Rejected(Rejection::Compacted)
+            }
+            error => self.convert(error),
+        })
     }
 }

@@ -25,6 +25,7 @@ pub mod progress;
 mod replay;
 mod shell;
 pub mod ui;
+mod undo;
 mod web;
 
 pub use cli::dispatch::ETCD_VERSION;
@@ -34,7 +35,9 @@ pub use command::completion::{PAGES as COMPLETION_PAGES, print_script};
 pub use command::keys::{txn, watch_args};
 pub use exit::report::Failure;
 #[doc(hidden)]
-pub use {blocking::BlockingClient, command::transfer::parse_time, file_access::inherit_access};
+pub use {
+    blocking::BlockingClient, command::transfer::parse_time, file_access::inherit_access, shell::with_flags,
+};
 
 use std::ffi::OsString;
 use std::process::ExitCode;

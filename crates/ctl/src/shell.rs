@@ -19,23 +19,31 @@ pub(crate) fn program(global: &Global) -> String {
         Some((user, _)) if global.password.is_empty() => user,
         _ => &global.user,
     };
-    let mut line = ctl_name();
-    for (flag, value) in [
-        ("endpoints", global.endpoints.join(",").as_str()),
+    let (endpoints, insecure_transport, skips_verification) = (
+        global.endpoints.join(","),
+        global.insecure_transport.to_string(),
+        global.insecure_skip_tls_verify.to_string(),
+    );
+    let flags = [
+        ("endpoints", endpoints.as_str()),
         ("discovery-srv", &global.discovery_srv),
         ("discovery-srv-name", &global.discovery_srv_name),
-        ("insecure-transport", &global.insecure_transport.to_string()),
-        (
-            "insecure-skip-tls-verify",
-            &global.insecure_skip_tls_verify.to_string(),
-        ),
+        ("insecure-transport", &insecure_transport),
+        ("insecure-skip-tls-verify", &skips_verification),
         ("cacert", &global.cacert),
         ("cert", &global.cert),
         ("key", &global.key),
         ("user", user),
-    ] {
+    ];
+    with_flags(flags.into_iter().filter(|(flag, _)| global.is_given(flag)))
+}
+
+/// Returns `quoratectl` with those of the flags that the environment does not set.
+pub fn with_flags<'a>(flags: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
+    let mut line = ctl_name();
+    for (flag, value) in flags {
         // A flag would conflict with its variable.
-        if global.is_given(flag) && std::env::var_os(variable(flag)).is_none_or(|value| value.is_empty()) {
+        if std::env::var_os(variable(flag)).is_none_or(|value| value.is_empty()) {
             line += &format!(" --{flag}={}", quote(value.as_bytes()));
         }
     }

@@ -296,11 +296,20 @@ pub(crate) fn watchers(response: &WatchersResponse, member_name: &dyn Fn(u64) ->
 
 /// Returns the end of the first line of a change.
 pub(crate) fn author(author: Option<&Author>) -> String {
-    match author.map(|author| (author.kind(), &*author.user)) {
+    let user: String = match author.map(|author| (author.kind(), &*author.user)) {
         Some((author::Kind::Write, "")) => "by an anonymous client".into(),
         Some((author::Kind::Write, user)) => format!("by {}", printable(user.as_bytes())),
         Some((author::Kind::LeaseEnded, _)) => "lease expired or revoked".into(),
         Some((author::Kind::Unknown, _)) | None => "user unknown".into(),
+    };
+    user + &author.map(message).unwrap_or_default()
+}
+
+/// Returns what follows the name of an author: the message of the change on one line, if it has one.
+pub(crate) fn message(author: &Author) -> String {
+    match author.message.as_bytes() {
+        [] => String::new(),
+        message => format!(": {}", crate::go::quote(message)),
     }
 }
 

@@ -70,6 +70,7 @@ impl Upload {
             prune: false,
             writes_max,
             temp_dir: temp_dir.to_owned(),
+            message: String::new(),
         };
         let (mut response, mut current) = (PreviewImportResponse::default(), Vec::new());
         let plan = Plan::new(
@@ -86,7 +87,7 @@ impl Upload {
                             .map(Bytes::copy_from_slice),
                     );
                 }
-                Difference::Change { .. } => {}
+                Difference::Change { .. } | Difference::ChangedAgain => {}
             },
         )?;
         let (prefix, mut notes) = (self.prefix.clone(), self.notes.clone());

@@ -9,8 +9,10 @@ seeded_bugs::declare! {
         AlwaysOverwrites,
         /// A key whose lease has expired becomes permanent.
         RevivesExpiredKey,
-        /// A key loses a lease that still exists.
-        DropsLease,
+        /// A key is written again with a lease that still exists.
+        RevivesLeasedKey,
+        /// A key that has a lease is replaced or deleted.
+        ReplacesLeasedKey,
         /// The first key after a page of the cluster's keys is passed over.
         SkipsKeyAfterPage,
         /// One conflict drops the other writes of its transaction.
@@ -54,5 +56,32 @@ seeded_bugs::declare! {
         ProbeSkipsKeys,
         /// Only keys and values count against the quota.
         ForecastIgnoresOverhead,
+    }
+}
+
+seeded_bugs::declare! {
+    /// Bugs that the model of undo must find.
+    #[doc(hidden)]
+    pub enum UndoBug {
+        /// The writes of others between two transactions of a change are undone too.
+        IncludesOthers,
+        /// Only the named transactions of a change are undone.
+        OnlyNamedRevisions,
+        /// Each transaction begins a change of its own.
+        TagForgetsFirst,
+        /// A change whose beginning is compacted is undone in part.
+        UndoesRemainder,
+        /// A change with keys that the user may not read is undone in part.
+        UndoesReadablePart,
+        /// A key whose previous version is compacted counts as new.
+        IgnoresCompaction,
+        /// A key that has changed again is overwritten.
+        OverwritesLaterWrite,
+        /// A write between two of the named revisions is undone too.
+        SpansOtherWrites,
+        /// A key that is already undone counts as changed again.
+        OwnUndoIsConflict,
+        /// Transactions are larger than the member allows.
+        IgnoresLimit,
     }
 }

@@ -10,8 +10,8 @@ use thiserror::Error;
 pub trait Cluster {
     /// Reads keys.
     fn range(&mut self, request: RangeRequest) -> Result<RangeResponse, CallError>;
-    /// Executes a transaction. Returns whether its conditions held.
-    fn txn(&mut self, request: TxnRequest) -> Result<bool, CallError>;
+    /// Executes a transaction. Returns the cluster's revision after it, or `None` if its conditions did not hold.
+    fn txn(&mut self, request: TxnRequest) -> Result<Option<i64>, CallError>;
     /// Returns whether a lease exists.
     fn has_lease(&mut self, id: i64) -> Result<bool, CallError>;
 

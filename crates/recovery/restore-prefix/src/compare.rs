@@ -35,29 +35,44 @@ pub enum Action {
     KeepExtra,
     /// The lease of the key in the backup has expired, so the key is not restored.
     SkipExpired,
-    /// The key or its lease changed during the run, so the key was not written.
+    /// The key has a lease in the cluster, or had one in the backup that still exists, so it stays as it is.
+    SkipLeased,
+    /// The key changed during the run, so the key was not written.
     Conflict,
 }
 
 impl Policy {
-    /// Returns the action for a key of the backup, and the lease to write it with. `has_lease` is whether the cluster
-    /// has the lease of `saved`.
-    #[seeded_bug(PrefixBug::DropsLease, if is_expired {..} else {..} => 0)]
+    /// Returns the action for a key of the backup. `has_lease` is whether the cluster has the lease of `saved`. Even then,
+    /// its owner may have released the lock or ended the registration.
+    #[seeded_bug(PrefixBug::RevivesLeasedKey, has_lease || live.is_some_and(is_leased) => live.is_some_and(is_leased))]
     #[seeded_bug(PrefixBug::RevivesExpiredKey, !self.include_expired => false)]
     #[seeded_bug(PrefixBug::AlwaysOverwrites, self.overwrite => true)]
-    pub(crate) fn decide(&self, saved: &Kv, live: Option<&Kv>, has_lease: bool) -> (Action, i64) {
+    pub(crate) fn decide(&self, saved: &Kv, live: Option<&Kv>, has_lease: bool) -> Action {
         let is_expired = saved.lease != 0 && !has_lease;
-        let lease = if is_expired { 0 } else { saved.lease };
-        let action = match live {
+        match live {
             // The owner of an expired key can have written it again with a new lease.
-            Some(live) if live.value == saved.value && (is_expired || live.lease == lease) => {
+            Some(live) if live.value == saved.value && (is_expired || live.lease == saved.lease) => {
                 Action::Unchanged
             }
+            _ if has_lease || live.is_some_and(is_leased) => Action::SkipLeased,
             _ if is_expired && !self.include_expired => Action::SkipExpired,
             None => Action::Create,
             Some(_) if self.overwrite => Action::Overwrite,
             Some(_) => Action::KeepChanged,
-        };
-        (action, lease)
+        }
     }
+
+    /// Returns the action for a key that only the cluster has.
+    pub(crate) fn decide_extra(&self, live: &Kv) -> Action {
+        match (self.delete_extra, is_leased(live)) {
+            (true, true) => Action::SkipLeased,
+            (true, false) => Action::Delete,
+            (false, _) => Action::KeepExtra,
+        }
+    }
+}
+
+#[seeded_bug(PrefixBug::ReplacesLeasedKey, return false)]
+fn is_leased(live: &Kv) -> bool {
+    live.lease != 0
 }

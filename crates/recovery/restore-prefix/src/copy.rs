@@ -4,7 +4,7 @@ use crate::batch::{Batcher, Write};
 use crate::cluster::{Cluster, Error, RunError, call_error};
 use crate::join::{Join, Pair};
 use crate::pages::Pages;
-use crate::{Action, Policy, PrefixBug};
+use crate::{Action, Policy, PrefixBug, Revisions};
 use bytes::Bytes;
 use model::KeyRange;
 use mvcc::{Kv, Read};
@@ -17,15 +17,20 @@ use std::ops::ControlFlow;
 const BATCH_WRITES: usize = 64;
 
 /// Makes the keys in `range` of the cluster like those in `saved`, as far as `policy` allows. Calls `report` once for
-/// each key, and for a written key only after the cluster has confirmed the write.
+/// each key, and for a written key only after the cluster has confirmed the write. Adds the revisions of its writes to `revisions`.
 pub fn run(
     saved: &dyn Read,
     range: &KeyRange,
     cluster: &mut dyn Cluster,
     policy: Policy,
+    revisions: &mut Revisions,
     report: &mut dyn FnMut(Action, &[u8]),
 ) -> Result<(), Error> {
-    let mut copier = Copier::new(range, Batcher::new(cluster, BATCH_WRITES, report), policy);
+    let mut copier = Copier::new(
+        range,
+        Batcher::new(cluster, BATCH_WRITES, "", revisions, report),
+        policy,
+    );
     let mut result = Ok(());
     saved.scan(range, &mut |saved| {
         result = copier.compare(Some(saved));
@@ -44,9 +49,14 @@ pub fn run_sorted(
     range: &KeyRange,
     cluster: &mut dyn Cluster,
     policy: Policy,
+    revisions: &mut Revisions,
     report: &mut dyn FnMut(Action, &[u8]),
 ) -> Result<(), RunError> {
-    let mut copier = Copier::new(range, Batcher::new(cluster, BATCH_WRITES, report), policy);
+    let mut copier = Copier::new(
+        range,
+        Batcher::new(cluster, BATCH_WRITES, "", revisions, report),
+        policy,
+    );
     for saved in saved {
         copier.compare(Some(saved?))?;
     }
@@ -92,14 +102,10 @@ impl<'a> Copier<'a> {
     /// Handles a key that only the cluster has.
     fn extra(&mut self, live: Kv) -> Result<(), Error> {
         self.add(Write {
-            action: match self.policy.delete_extra {
-                true => Action::Delete,
-                false => Action::KeepExtra,
-            },
+            action: self.policy.decide_extra(&live),
             key: live.key,
             modified: live.modified,
             value: Bytes::new(),
-            lease: 0,
         })
     }
 
@@ -111,13 +117,12 @@ impl<'a> Copier<'a> {
             self.leases.insert(saved.lease, exists);
         }
         let has_lease = self.leases.get(&saved.lease) == Some(&true);
-        let (action, lease) = self.policy.decide(&saved, live.as_ref(), has_lease);
+        let action = self.policy.decide(&saved, live.as_ref(), has_lease);
         self.add(Write {
             action,
             key: saved.key,
             modified: live.map_or(0, |live| live.modified),
             value: saved.value,
-            lease,
         })
     }
 

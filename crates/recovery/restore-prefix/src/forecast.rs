@@ -1,9 +1,9 @@
 //! Predicts whether a cluster would accept a plan, without changing a key or raising an alarm.
 
-use crate::batch::{Batcher, Write, transaction, write_bytes};
+use crate::batch::{Write, transaction, write_bytes};
 use crate::cluster::{CallError, Cluster, RunError, call_error};
 use crate::rehearsal::Rehearsal;
-use crate::{Action, Plan, PlanBug, probes};
+use crate::{Action, Plan, PlanBug, Revisions, probes};
 use bytes::Bytes;
 use model::Rejection;
 use seeded_bugs::seeded_bug;
@@ -23,7 +23,7 @@ impl Plan {
         let mut rehearsal = Rehearsal::new(cluster);
         let whole = self
             .is_atomic()
-            .then(|| self.apply_atomically(&mut rehearsal, &mut |_, _| {}));
+            .then(|| self.apply_atomically(&mut rehearsal, &mut Revisions::default(), &mut |_, _| {}));
         if !matches!(whole, Some(Ok(()))) {
             self.rehearse_in_parts(&mut rehearsal)?;
         }
@@ -56,7 +56,7 @@ impl Plan {
         ends.flatten().all(|mut write| {
             write.value.clear();
             let (key, mut rehearsal) = (write.key.clone(), Rehearsal::new(cluster));
-            match rehearsal.txn(transaction(&[write])) {
+            match rehearsal.txn(transaction(&[write], None)) {
                 Ok(_) if !rehearsal.is_understood => {
                     !cluster.permits_everything()
                         && probes::check_permission(cluster, &key, &key) == Err(DENIED)
@@ -70,7 +70,8 @@ impl Plan {
     #[seeded_bug(PlanBug::RehearsalSkipsValues, Some(self.largest_bytes) => None)]
     fn rehearse_in_parts(&self, rehearsal: &mut Rehearsal<'_>) -> Result<(), RunError> {
         let mut ignore = |_: Action, _: &[u8]| {};
-        let mut batcher = Batcher::new(rehearsal, self.writes_max, &mut ignore);
+        let mut revisions = Revisions::default();
+        let mut batcher = self.batcher(rehearsal, &mut revisions, &mut ignore);
         let mut largest = Some(self.largest_bytes);
         for write in self.read() {
             let mut write = write?;
@@ -119,7 +120,7 @@ impl Plan {
             transactions.push(self.read().collect::<io::Result<_>>()?);
         }
         for writes in transactions {
-            match probes::check_size(cluster, &writes) {
+            match probes::check_size(cluster, &writes, self.tag()) {
                 Ok(()) => {}
                 Err(error @ CallError::Rejected(_)) => return Err(call_error(&writes[0].key, error).into()),
                 // A proxy can have a limit of its own, which only the probe exceeds.

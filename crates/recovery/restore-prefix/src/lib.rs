@@ -4,7 +4,8 @@
 //! no state: after a failure, another run continues with the keys that still differ.
 //!
 //! [`run`] writes while it compares, and is not atomic. A rollback or an import first makes a plan, which the user can
-//! review, and which is atomic if it fits in one transaction.
+//! review, and which is atomic if it fits in one transaction. Several transactions of one run carry a tag, by which the
+//! cluster knows that they are one change.
 //!
 //! Knows the cluster only through [`Cluster`].
 
@@ -18,28 +19,34 @@ mod join;
 mod neighbours;
 mod pages;
 mod plan;
+mod preview;
 mod probes;
 mod quote;
 mod rehearsal;
+mod revisions;
 mod sort;
 mod spool;
 mod temp_files;
+mod undo;
 
 pub use bugs::PrefixBug;
 pub use cluster::{CallError, Cluster, Error};
 pub use compare::{Action, Policy};
 pub use copy::run;
+pub use revisions::Revisions;
 #[doc(hidden)]
 pub use {
-    bugs::PlanBug,
+    bugs::{PlanBug, UndoBug},
     cluster::{RunError, free_bytes, revision},
     copy::run_sorted,
     mvcc::Kv,
     neighbours::Neighbours,
     pages::Pages,
     plan::{Difference, Plan, Scope},
+    preview::{PREVIEW_BYTES_MAX, PreviewLimits, RollbackError, WORKING_BYTES, preview_rollback},
     quote::quote,
     rehearsal::rehearsed,
     sort::{Sorted, Sorter, new_kv},
     temp_files::TempFiles,
+    undo::{Change, ChangeError, EventVisitor, History},
 };

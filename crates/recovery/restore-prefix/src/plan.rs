@@ -8,9 +8,9 @@ use crate::cluster::{Cluster, RunError, call_error};
 use crate::join::{Join, Pair};
 use crate::pages::Pages;
 use crate::spool::Spool;
-use crate::{Action, PlanBug, TempFiles};
+use crate::{Action, PlanBug, Revisions, TempFiles, UndoBug, probes};
 use bytes::Bytes;
-use model::KeyRange;
+use model::{ChangeTag, KeyRange};
 use mvcc::Kv;
 use seeded_bugs::seeded_bug;
 use std::io;
@@ -29,10 +29,12 @@ pub struct Scope {
     pub revision: i64,
     /// Whether to delete the keys that are not wanted.
     pub prune: bool,
-    /// Writes that the servers accept in one transaction.
+    /// Writes that the servers accept in one transaction, at most. The plan finds out if their limit is lower.
     pub writes_max: usize,
     /// Directory for the temporary file of a large plan.
     pub temp_dir: PathBuf,
+    /// The description that the cluster keeps with the change, which may be empty.
+    pub message: String,
 }
 
 /// The result of comparing one key.
@@ -41,6 +43,8 @@ pub enum Difference<'a> {
     Unchanged,
     /// The key differs, but stays because one of its versions has a lease.
     Leased,
+    /// The key stays, because it no longer has the value that the undone change left.
+    ChangedAgain,
     /// The key will be written.
     Change {
         /// The value in the cluster; `None` if the key is missing.
@@ -55,8 +59,9 @@ pub struct Plan {
     /// The new versions, with the revisions of those that they replace. A deletion has version 0.
     spool: Spool,
     writes: usize,
-    pub(crate) writes_max: usize,
-    bytes: usize,
+    writes_max: usize,
+    message: String,
+    pub(crate) bytes: usize,
     pub(crate) largest_bytes: usize,
     /// The folders that the user may read, if not the whole range.
     parts: Vec<Bytes>,
@@ -72,15 +77,7 @@ impl Plan {
         cluster: &mut dyn Cluster,
         report: &mut dyn FnMut(&[u8], Difference<'_>),
     ) -> Result<Plan, RunError> {
-        let mut plan = Plan {
-            spool: Spool::new(TempFiles::new(&scope.temp_dir)),
-            writes: 0,
-            writes_max: scope.writes_max,
-            bytes: 0,
-            largest_bytes: 0,
-
-            parts: Vec::new(),
-        };
+        let mut plan = Plan::empty(scope);
         let mut live = Pages::new(&scope.range, scope.revision);
         let prune = scope.prune;
         for saved in wanted.map(Some).chain([None]) {
@@ -105,12 +102,41 @@ impl Plan {
                 plan.parts.push(Bytes::copy_from_slice(part));
             }
         }
+        plan.fit(cluster)?;
         Ok(plan)
+    }
+
+    pub(crate) fn empty(scope: &Scope) -> Plan {
+        Plan {
+            spool: Spool::new(TempFiles::new(&scope.temp_dir)),
+            writes: 0,
+            writes_max: scope.writes_max,
+            message: scope.message.clone(),
+            bytes: 0,
+            largest_bytes: 0,
+            parts: Vec::new(),
+        }
+    }
+
+    /// Adopts the member's limit for operations, if the plan would exceed it.
+    #[seeded_bug(UndoBug::IgnoresLimit, return Ok(()))]
+    pub(crate) fn fit(&mut self, cluster: &mut dyn Cluster) -> io::Result<()> {
+        let Some(first) = self.versions().next().transpose()?.filter(|_| self.writes > 1) else {
+            return Ok(());
+        };
+        let needed = self
+            .writes_max
+            .min(self.writes + usize::from(!self.message.is_empty()));
+        let accepted = probes::operations_max(cluster, &first.key, needed);
+        if accepted < needed {
+            self.writes_max = accepted;
+        }
+        Ok(())
     }
 
     #[seeded_bug(PlanBug::RevivesLock, has_lease(saved) => false)]
     #[seeded_bug(PlanBug::BreaksLock, has_lease(live) => false)]
-    fn add<'a>(
+    pub(crate) fn add<'a>(
         &mut self,
         key: &[u8],
         live: Option<&'a Kv>,
@@ -144,10 +170,35 @@ impl Plan {
 
     /// Returns whether [`Plan::apply`] writes either all keys at one revision, or none.
     pub fn is_atomic(&self) -> bool {
-        self.writes <= 1 || (self.writes <= self.writes_max && self.bytes <= ATOMIC_BYTES_MAX)
+        let conditions = self.writes + usize::from(!self.message.is_empty());
+        self.writes <= 1 || (conditions <= self.writes_max && self.bytes <= ATOMIC_BYTES_MAX)
     }
 
-    /// Returns the prefixes whose rollback undoes the plan. `named` is the user's own prefix, which may be empty.
+    /// Returns the tag of the first transaction. A single one is a change by itself, and needs a tag only for a message.
+    pub(crate) fn tag(&self) -> Option<ChangeTag<'_>> {
+        (!self.is_atomic() || !self.message.is_empty()).then_some(ChangeTag {
+            first: 0,
+            message: &self.message,
+        })
+    }
+
+    /// Returns a batcher whose transactions leave room for their tags.
+    pub(crate) fn batcher<'a>(
+        &'a self,
+        cluster: &'a mut dyn Cluster,
+        revisions: &'a mut Revisions,
+        report: &'a mut dyn FnMut(Action, &[u8]),
+    ) -> Batcher<'a> {
+        Batcher::new(
+            cluster,
+            self.writes_max.saturating_sub(1),
+            &self.message,
+            revisions,
+            report,
+        )
+    }
+
+    /// Returns prefixes that contain the keys, and that the user may read. `named` is the user's own prefix, which may be empty.
     pub fn undo_prefixes(&self, named: &[u8]) -> Vec<Bytes> {
         if !named.is_empty() && self.parts.is_empty() {
             return vec![Bytes::copy_from_slice(named)];
@@ -177,17 +228,18 @@ impl Plan {
     }
 
     /// Writes the keys, and reports each one after the cluster's response. A key that has changed since the comparison
-    /// is an [`Action::Conflict`], and in an atomic plan so are all others.
+    /// is an [`Action::Conflict`], and in an atomic plan so are all others. Adds the revisions of the writes to `revisions`.
     #[seeded_bug(PlanBug::SplitsAtomicPlan, self.is_atomic() => false)]
     pub fn apply(
         &self,
         cluster: &mut dyn Cluster,
+        revisions: &mut Revisions,
         report: &mut dyn FnMut(Action, &[u8]),
     ) -> Result<(), RunError> {
         if self.is_atomic() {
-            return self.apply_atomically(cluster, report);
+            return self.apply_atomically(cluster, revisions, report);
         }
-        let mut batcher = Batcher::new(cluster, self.writes_max, report);
+        let mut batcher = self.batcher(cluster, revisions, report);
         for write in self.read() {
             batcher.add(write?)?;
         }
@@ -197,17 +249,19 @@ impl Plan {
     pub(crate) fn apply_atomically(
         &self,
         cluster: &mut dyn Cluster,
+        revisions: &mut Revisions,
         report: &mut dyn FnMut(Action, &[u8]),
     ) -> Result<(), RunError> {
         let writes = self.read().collect::<io::Result<Vec<Write>>>()?;
         let Some(first) = writes.first() else {
             return Ok(());
         };
-        let response = cluster.txn(transaction(&writes));
-        let is_written = response.map_err(|source| call_error(&first.key, source))?;
+        let response = cluster.txn(transaction(&writes, self.tag()));
+        let revision = response.map_err(|source| call_error(&first.key, source))?;
+        revision.into_iter().for_each(|revision| revisions.add(revision));
         for write in writes {
             report(
-                if is_written {
+                if revision.is_some() {
                     write.action
                 } else {
                     Action::Conflict
@@ -246,6 +300,5 @@ fn to_write(kv: Kv) -> Write {
         key: kv.key,
         modified: kv.modified,
         value: kv.value,
-        lease: 0,
     }
 }

@@ -1,6 +1,6 @@
 //! Finds out what etcd would say to a write. Its API tells a client neither its limits nor its own permissions.
 //!
-//! A padded read finds the size limit, and a delete in a branch that never runs finds the permissions.
+//! A padded read finds the size limit, a read with many conditions finds the limit for operations, and a delete in a branch that never runs finds the permissions.
 
 use crate::PlanBug;
 use crate::batch::{Write, transaction};
@@ -9,6 +9,7 @@ use crate::rehearsal::false_condition;
 use bytes::Bytes;
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{DeleteRangeRequest, RequestOp, TxnRequest};
+use model::{ChangeTag, Rejection};
 use prost::Message;
 use seeded_bugs::seeded_bug;
 
@@ -22,8 +23,12 @@ const ALWAYS_FITS_BYTES: usize = 512;
 /// Fails if a transaction exceeds `max-request-bytes`. That limit is not checked for reads, but the limit of gRPC is, and
 /// the two have a fixed distance. So this sends a read of the right size.
 #[seeded_bug(PlanBug::ProbeIsTooSmall, GRPC_OVERHEAD_BYTES => 0)]
-pub(crate) fn check_size(cluster: &mut dyn Cluster, writes: &[Write]) -> Result<(), CallError> {
-    let entry_bytes = transaction(writes).encoded_len() + ENTRY_OVERHEAD_BYTES;
+pub(crate) fn check_size(
+    cluster: &mut dyn Cluster,
+    writes: &[Write],
+    tag: Option<ChangeTag<'_>>,
+) -> Result<(), CallError> {
+    let entry_bytes = transaction(writes, tag).encoded_len() + ENTRY_OVERHEAD_BYTES;
     let Some(first) = writes.first().filter(|_| entry_bytes > ALWAYS_FITS_BYTES) else {
         return Ok(());
     };
@@ -35,6 +40,24 @@ pub(crate) fn check_size(cluster: &mut dyn Cluster, writes: &[Write]) -> Result<
     };
     let excess = read(padding.clone()).encoded_len() - bytes;
     cluster.txn(read(padding.slice(excess..))).map(drop)
+}
+
+/// Returns the number of operations, up to `needed`, that a transaction may have. The user must be allowed to read `key`.
+pub(crate) fn operations_max(cluster: &mut dyn Cluster, key: &Bytes, needed: usize) -> usize {
+    let (mut accepted, mut refused, mut count) = (1, needed + 1, needed);
+    while accepted + 1 < refused {
+        let read = TxnRequest {
+            compare: vec![false_condition(key, Bytes::new()); count],
+            ..TxnRequest::default()
+        };
+        // The rehearsal reports any other error.
+        match cluster.txn(read) {
+            Err(CallError::Rejected(Rejection::TooManyOps)) => refused = count,
+            _ => accepted = count,
+        }
+        count = accepted.midpoint(refused);
+    }
+    accepted
 }
 
 /// Fails unless the user may write all keys from `first` to `last`.

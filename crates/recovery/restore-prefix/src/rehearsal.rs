@@ -15,6 +15,7 @@ use bytes::{Buf, Bytes};
 use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{Compare, RangeRequest, RangeResponse, TxnRequest};
+use prost::Message;
 use seeded_bugs::seeded_bug;
 
 /// The beginnings of the strings. The revision that the write expects and the value follow.
@@ -27,7 +28,7 @@ pub fn rehearsed(request: &TxnRequest) -> Option<TxnRequest> {
         return None;
     }
     let writes: Option<Vec<Write>> = request.compare.iter().map(described_write).collect();
-    Some(transaction(&writes?))
+    Some(transaction(&writes?, None))
 }
 
 fn described_write(compare: &Compare) -> Option<Write> {
@@ -43,7 +44,6 @@ fn described_write(compare: &Compare) -> Option<Write> {
         key: compare.key.clone(),
         modified: value.try_get_i64().ok()?,
         value,
-        lease: 0,
     })
 }
 
@@ -59,13 +59,18 @@ pub(crate) fn false_condition(key: &Bytes, operand: Bytes) -> Compare {
 }
 
 fn question(request: &TxnRequest) -> TxnRequest {
+    // A tag has no place in the question, so a value grows by its size.
+    let mut padding = match request.compare.get(request.success.len()) {
+        Some(tag) => vec![0; 1 + prost::length_delimiter_len(tag.encoded_len()) + tag.encoded_len()],
+        None => Vec::new(),
+    };
     let describe = |(unchanged, write): (&Compare, &Request)| {
         let modified = match unchanged.target_union {
             Some(TargetUnion::ModRevision(revision)) => revision.to_be_bytes(),
             _ => [0; 8],
         };
         let text = match write {
-            Request::RequestPut(put) => [PUT, &modified, &put.value].concat(),
+            Request::RequestPut(put) => [PUT, &modified, &put.value, &std::mem::take(&mut padding)].concat(),
             _ => [DELETE, &modified].concat(),
         };
         false_condition(&unchanged.key, text.into())
@@ -99,11 +104,11 @@ impl Cluster for Rehearsal<'_> {
     }
 
     #[seeded_bug(PlanBug::RehearsalWrites, question(&request) => request)]
-    fn txn(&mut self, request: TxnRequest) -> Result<bool, CallError> {
+    fn txn(&mut self, request: TxnRequest) -> Result<Option<i64>, CallError> {
         if self.is_understood {
-            self.is_understood = self.cluster.txn(question(&request))?;
+            self.is_understood = self.cluster.txn(question(&request))?.is_some();
         }
-        Ok(true)
+        Ok(Some(0))
     }
 
     fn has_lease(&mut self, id: i64) -> Result<bool, CallError> {

@@ -1,6 +1,7 @@
-//! What a release stores besides keys, leases and users: authors, tokens, compaction records, exports and setup folders.
+//! What a release stores besides keys, leases and users: authors, changes, tokens, compaction records, exports and setup folders.
 
 pub mod authors;
+pub mod changes;
 pub mod compactions;
 pub mod exports;
 pub mod setup;
@@ -10,10 +11,12 @@ use crate::Build;
 use anyhow::Result;
 use std::path::Path;
 
-/// Writes all of these files into `dir`, and has the release read them. Needs version 0.6 or later.
+/// Writes all of these files into `dir`, and has the release read them. Needs a version after 0.6.
 pub async fn record(build: &Build, dir: &Path) -> Result<()> {
     authors::record(build, dir).await?;
     authors::check(build, &dir.join(authors::FILE)).await?;
+    changes::record(build, dir).await?;
+    changes::check(build, &dir.join(changes::FILE)).await?;
     compactions::record(build, dir).await?;
     compactions::check(build, &dir.join(compactions::FILE)).await?;
     tokens::record(build, dir).await?;

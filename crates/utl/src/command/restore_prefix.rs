@@ -9,10 +9,10 @@ use client::{Client, Tls};
 use ctl::{BlockingClient, Failure, go, write_out};
 use model::KeyRange;
 use model::pb::etcdserverpb::RangeRequest;
-use restore_prefix::{Action, Cluster, Neighbours, Policy, RunError};
+use restore_prefix::{Action, Cluster, Neighbours, Policy, Revisions, RunError};
 use std::collections::BTreeMap;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use storage_engines::Engines;
 use tokio::runtime::Runtime;
 
@@ -48,8 +48,15 @@ pub fn run(flags: &RestorePrefix, engines: Engines) -> Result {
 
     let Some(request) = request else {
         let (history, revision) = snapshot::read(flags, &range)?;
-        return restore(flags, revision, |policy, report| {
-            restore_prefix::run_sorted(&mut history.latest(), &range, &mut cluster, policy, report)
+        return restore(flags, revision, &cluster.clone(), |policy, revisions, report| {
+            restore_prefix::run_sorted(
+                &mut history.latest(),
+                &range,
+                &mut cluster,
+                policy,
+                revisions,
+                report,
+            )
         });
     };
     let temporary = source::temporary_dir(flags.temp_dir.as_deref())?;
@@ -62,15 +69,21 @@ pub fn run(flags: &RestorePrefix, engines: Engines) -> Result {
         let fields = [("cluster-id", &own[..]), ("backup-cluster-id", &other)];
         log("warn", "the backup is that of another cluster", &fields);
     }
-    restore(flags, replay.revision(), |policy, report| {
-        Ok(restore_prefix::run(
-            &*replay.view(),
-            &range,
-            &mut cluster,
-            policy,
-            report,
-        )?)
-    })
+    restore(
+        flags,
+        replay.revision(),
+        &cluster.clone(),
+        |policy, revisions, report| {
+            Ok(restore_prefix::run(
+                &*replay.view(),
+                &range,
+                &mut cluster,
+                policy,
+                revisions,
+                report,
+            )?)
+        },
+    )
 }
 
 /// Converts the flags that select a state of a continuous backup.
@@ -92,7 +105,8 @@ fn request(flags: &RestorePrefix) -> Result<restore::Request> {
 fn restore(
     flags: &RestorePrefix,
     revision: i64,
-    mut copy: impl FnMut(Policy, &mut dyn FnMut(Action, &[u8])) -> Result<(), RunError>,
+    cluster: &BlockingClient,
+    mut copy: impl FnMut(Policy, &mut Revisions, &mut dyn FnMut(Action, &[u8])) -> Result<(), RunError>,
 ) -> Result {
     let policy = Policy {
         apply: flags.apply,
@@ -100,6 +114,7 @@ fn restore(
         delete_extra: flags.delete_extra,
         include_expired: flags.include_expired,
     };
+    let mut revisions = Revisions::default();
     let mut neighbours = Neighbours::new(flags.args[0].as_bytes());
     if neighbours.is_doubtful() && !flags.exact_prefix {
         let mut note = |action: Action, key: &[u8]| {
@@ -113,6 +128,7 @@ fn restore(
                 apply: false,
                 ..policy
             },
+            &mut revisions,
             &mut note,
         )
         .map_err(Failure::error)?;
@@ -128,13 +144,41 @@ fn restore(
             printed = write_out(format!("{} {}\n", describe(action).0, go::quote(key)).as_bytes());
         }
     };
-    copy(policy, &mut report).map_err(|error| {
+    let copied = copy(policy, &mut revisions, &mut report).map_err(|error| {
         Failure::error(format!(
             "{error}. The prefix can be partly restored; run the same command again to continue"
         ))
-    })?;
-    printed?;
-    summarize(&counts, revision, flags.apply)
+    });
+    let result = copied
+        .and(printed)
+        .and_then(|()| summarize(&counts, revision, flags.apply));
+    if revisions.bounds().is_some() {
+        let prefix = Bytes::copy_from_slice(flags.args[0].as_bytes());
+        let undo = cluster.undo_commands(&program(&flags.connection), &revisions, &[prefix]);
+        write_out(format!("To undo this, run:\n{undo}\n").as_bytes())?;
+    }
+    result
+}
+
+/// Returns `quoratectl` with the flags that select the same cluster and user.
+fn program(flags: &Connection) -> String {
+    let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+    let user = flags.user.as_deref().map(|user| match user.split_once(':') {
+        Some((name, _)) if flags.password.is_none() => name,
+        _ => user,
+    });
+    let flags = [
+        ("endpoints", Some(flags.endpoints.join(","))),
+        ("cacert", path(&flags.cacert)),
+        ("cert", path(&flags.cert)),
+        ("key", path(&flags.key)),
+        ("user", user.map(str::to_owned)),
+    ];
+    ctl::with_flags(
+        flags
+            .iter()
+            .filter_map(|(flag, value)| Some((*flag, value.as_deref()?))),
+    )
 }
 
 /// Returns the label of an action, and its explanation in the summary.
@@ -150,6 +194,7 @@ fn describe(action: Action) -> (&'static str, &'static str) {
             "skip-expired",
             " (--include-expired restores them without their lease)",
         ),
+        Action::SkipLeased => ("skip-leased", " (so that no lock is revived or broken)"),
         Action::Conflict => ("conflict", ""),
     }
 }
@@ -174,7 +219,7 @@ fn summarize(counts: &BTreeMap<Action, u64>, revision: i64, is_applied: bool) ->
     match counts.get(&Action::Conflict) {
         None => Ok(()),
         Some(count) => Err(Failure::error(format!(
-            "{count} keys or their leases changed during the restore, and were not written; run the command again"
+            "{count} keys changed during the restore, and were not written; run the command again"
         ))),
     }
 }

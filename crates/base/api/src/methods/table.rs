@@ -191,6 +191,8 @@ methods! {
         Sizes "Sizes"                               Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/sizes"],
         Watchers "Watchers"                         Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/watchers"],
         PreviewImport "PreviewImport"               Unary        None    User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/preview-import"],
+        PreviewRollback "PreviewRollback"           Unary        Request User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/preview-rollback"],
+        DescribeChange "DescribeChange"             Unary        None    User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/describe-change"],
     }
     Sites "quorate.sites.v1.Sites" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON

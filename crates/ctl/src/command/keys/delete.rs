@@ -2,14 +2,16 @@
 
 use super::delete_batches;
 use crate::command::args::key_range;
-use crate::context::Context;
+use crate::context::{Context, revision};
 use crate::exit::{Failure, Result};
 use crate::go::quote;
 use crate::manual::Page;
 use crate::print::Report;
 use clap::Args;
 use client::pb::etcdserverpb::DeleteRangeRequest;
+use restore_prefix::Revisions;
 use std::ffi::OsString;
+use std::io::IsTerminal;
 use std::time::Duration;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -59,11 +61,29 @@ pub async fn run(context: &Context, mut flags: Flags) -> Result {
         );
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
-    let response = match batch.filter(|_| !request.range_end.is_empty()) {
-        Some(size) => delete_batches::run(&context.bulk_client().await?, request, size).await?,
-        None => context.client().await?.delete_range(request).await?,
+    let prefix = delete_batches::common_prefix(&request);
+    let mut revisions = Revisions::default();
+    let (client, response) = match batch.filter(|_| !request.range_end.is_empty()) {
+        Some(size) => {
+            let client = context.bulk_client().await?;
+            let response = delete_batches::run(&client, request, size, &mut revisions).await;
+            (client, response)
+        }
+        None => {
+            let client = context.client().await?;
+            let response = client.delete_range(request).await?;
+            if response.deleted > 0 {
+                revisions.add(revision(&response.header));
+            }
+            (client, Ok(response))
+        }
     };
-    context.print(Report::Delete(&response))
+    let result = response.and_then(|response| context.print(Report::Delete(&response)));
+    if revisions.bounds().is_some() && std::io::stdout().is_terminal() {
+        let undo = crate::undo::commands(&client, &context.program, &revisions, &[prefix]).await;
+        print_error!("To undo this, run:\n{undo}");
+    }
+    result
 }
 
 impl Flags {

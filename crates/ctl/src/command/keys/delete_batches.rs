@@ -1,9 +1,16 @@
 //! `del --batch`: deletes a range in several requests, so that the writes of other clients get their turns in between.
 
+use crate::context::revision;
 use crate::exit::{Failure, Result};
 use bytes::Bytes;
-use client::pb::etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse, RangeRequest};
+use client::pb::etcdserverpb::request_op::Request;
+use client::pb::etcdserverpb::response_op::Response;
+use client::pb::etcdserverpb::{
+    DeleteRangeRequest, DeleteRangeResponse, RangeRequest, RequestOp, TxnRequest,
+};
 use client::{Client, kv};
+use model::{ChangeTag, KeyRange};
+use restore_prefix::Revisions;
 use seeded_bugs::seeded_bug;
 
 seeded_bugs::declare! {
@@ -16,16 +23,22 @@ seeded_bugs::declare! {
     }
 }
 
-/// Executes `rest`, which has a range, with at most `size` keys in each request.
+/// Executes `rest`, which has a range, with at most `size` keys in each request. Adds the revisions of the deletions
+/// to `revisions`.
 pub(super) async fn run(
     client: &Client,
     mut rest: DeleteRangeRequest,
     size: u32,
+    revisions: &mut Revisions,
 ) -> Result<DeleteRangeResponse> {
     let mut total = DeleteRangeResponse::default();
     loop {
-        match delete_next(client, &mut rest, size).await {
+        let first = revisions.iter().next().unwrap_or(0);
+        match delete_next(client, &mut rest, size, first).await {
             Ok((response, has_more)) => {
+                if response.deleted > 0 {
+                    revisions.add(revision(&response.header));
+                }
                 total.header = response.header;
                 total.deleted += response.deleted;
                 total.prev_kvs.extend(response.prev_kvs);
@@ -50,6 +63,7 @@ async fn delete_next(
     client: &Client,
     rest: &mut DeleteRangeRequest,
     size: u32,
+    first: i64,
 ) -> client::Result<(DeleteRangeResponse, bool)> {
     let request = RangeRequest {
         key: rest.key.clone(),
@@ -66,10 +80,40 @@ async fn delete_next(
         };
         return Ok((nothing, false));
     };
-    Ok((
-        client.delete_range(split_after(rest, &last.key)).await?,
-        page.more,
-    ))
+    let delete = vec![RequestOp {
+        request: Some(Request::RequestDeleteRange(split_after(rest, &last.key))),
+    }];
+    // The tag makes all batches one change. The same keys are deleted whether or not it holds as a condition.
+    let request = TxnRequest {
+        compare: vec![ChangeTag { first, message: "" }.condition(last.key, true)],
+        success: delete.clone(),
+        failure: delete,
+    };
+    let mut response = client.txn(request).await?;
+    let Some(Response::ResponseDeleteRange(mut deleted)) =
+        response.responses.pop().and_then(|op| op.response)
+    else {
+        return Err(client::Error::Malformed(
+            "the response has no deletion".to_owned(),
+        ));
+    };
+    deleted.header = response.header;
+    Ok((deleted, page.more))
+}
+
+/// Returns a prefix of all keys that a request can delete, which may be empty.
+pub(super) fn common_prefix(request: &DeleteRangeRequest) -> Bytes {
+    let DeleteRangeRequest { key, range_end, .. } = request;
+    if range_end.is_empty() || KeyRange::after_prefix(key).as_ref() == Some(range_end) {
+        return key.clone();
+    }
+    key.slice(
+        ..key
+            .iter()
+            .zip(range_end)
+            .take_while(|(one, other)| one == other)
+            .count(),
+    )
 }
 
 /// Removes the keys up to and including `last` from a request, and returns a request for them.

@@ -63,6 +63,9 @@ pub(crate) struct Flags {
     /// Allow an empty prefix, so that --prune applies to all keys
     #[arg(long)]
     all: bool,
+    /// Description of the change, which history, rollback and the console show
+    #[arg(long, short, value_name = "TEXT", value_parser = super::review::parse_message)]
+    message: Option<String>,
     #[command(flatten)]
     review: ReviewFlags,
 }
@@ -95,12 +98,13 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
         contents.notes().iter().for_each(|note| print_error!("{note}"));
         let range = contents.range(flags.prune);
         let revision = session.revision(&range)?;
-        let review = Review {
+        let mut review = Review {
             flags: &flags.review,
             scope: flags.review.scope(range, revision, flags.prune),
             prefix: contents.prefix.clone(),
             is_import: true,
         };
+        review.scope.message = flags.message.clone().unwrap_or_default();
         let check = |deleted, kept| contents.check_deletions(deleted, kept);
         review
             .run_checked(session, &mut contents.keys(), &check)

@@ -1,6 +1,6 @@
 //! The steps of a rollback or an import: preview, confirmation, writes, and the command that undoes them.
 
-use super::session::{Session, failure, keys, rollback_command_with};
+use super::session::{Session, failure, keys};
 use crate::exit::{Cause, Failure, Result};
 use crate::go;
 use crate::output::print_line;
@@ -9,8 +9,8 @@ use crate::progress::Counter;
 use bytes::Bytes;
 use clap::Args;
 use client::Outcome;
-use model::{KeyRange, Rejection};
-use restore_prefix::{Action, Difference, Kv, Neighbours, Plan, Scope};
+use model::{ChangeTag, KeyRange, Rejection};
+use restore_prefix::{Action, Change, Difference, Kv, Neighbours, Plan, Revisions, Scope};
 use serde_json::json;
 use std::io::{self, IsTerminal};
 use std::num::NonZeroUsize;
@@ -37,7 +37,7 @@ pub(super) struct ReviewFlags {
     /// Number of changes to show, 0 for all
     #[arg(long, default_value_t = 20)]
     limit: usize,
-    /// Maximum number of writes in one transaction, as set on the servers
+    /// Maximum number of writes in one transaction. A lower limit of the servers is detected
     #[arg(long, value_name = "NUMBER", default_value = "128")]
     max_txn_ops: NonZeroUsize,
 }
@@ -54,7 +54,20 @@ impl ReviewFlags {
             prune,
             writes_max: self.max_txn_ops.get(),
             temp_dir: std::env::temp_dir(),
+            message: String::new(),
         }
+    }
+}
+
+/// Checks the argument of `--message`.
+pub(super) fn parse_message(text: &str) -> std::result::Result<String, String> {
+    match text.trim() {
+        message if message.len() <= ChangeTag::MESSAGE_BYTES_MAX => Ok(message.to_owned()),
+        message => Err(format!(
+            "a message can have at most {} bytes, and this one has {}",
+            ChangeTag::MESSAGE_BYTES_MAX,
+            message.len()
+        )),
     }
 }
 
@@ -75,8 +88,16 @@ struct Summary {
     delete: usize,
     unchanged: usize,
     leased: usize,
+    changed_again: usize,
     written: usize,
     undo_revision: Option<i64>,
+    revisions: Revisions,
+}
+
+/// What the cluster is compared with.
+enum Goal<'a> {
+    Keys(&'a mut dyn Iterator<Item = io::Result<Kv>>),
+    Undo(&'a Change),
 }
 
 impl Summary {
@@ -85,6 +106,7 @@ impl Summary {
         let (count, verb) = match difference {
             Difference::Unchanged => (&mut self.unchanged, "keep"),
             Difference::Leased => (&mut self.leased, "skip"),
+            Difference::ChangedAgain => (&mut self.changed_again, "keep"),
             Difference::Change { before: None, .. } => (&mut self.create, "create"),
             Difference::Change { after: None, .. } => (&mut self.delete, "delete"),
             Difference::Change { .. } => (&mut self.change, "change"),
@@ -123,6 +145,33 @@ impl Review<'_> {
         wanted: &mut dyn Iterator<Item = io::Result<Kv>>,
         check: &dyn Fn(usize, usize) -> std::result::Result<(), String>,
     ) -> Result<bool> {
+        let summary = self.pursue(session, Goal::Keys(wanted), check)?;
+        Ok(summary.written == summary.writes())
+    }
+
+    /// Undoes a change. Fails if that leaves some of it in place, apart from keys with leases beside others.
+    pub(super) fn undo(&self, session: &mut Session, change: &Change) -> Result {
+        let summary = self.pursue(session, Goal::Undo(change), &|_, _| Ok(()))?;
+        if summary.changed_again > 0 {
+            return Err(Failure::error(format!(
+                "{} changed again and cannot be undone. Undo the later changes first, which `history KEY` shows",
+                keys(summary.changed_again)
+            )));
+        }
+        if summary.leased > 0 && summary.writes() + summary.unchanged == 0 {
+            return Err(Failure::error(
+                "this change cannot be undone, because all of its keys have or had a lease",
+            ));
+        }
+        Ok(())
+    }
+
+    fn pursue(
+        &self,
+        session: &mut Session,
+        wanted: Goal<'_>,
+        check: &dyn Fn(usize, usize) -> std::result::Result<(), String>,
+    ) -> Result<Summary> {
         let mut summary = Summary::default();
         let plan = self.compare(session, wanted, &mut summary)?;
         check(summary.delete, summary.change + summary.unchanged)
@@ -141,24 +190,22 @@ impl Review<'_> {
                 "delete": summary.delete,
                 "unchanged": summary.unchanged,
                 "leased": summary.leased,
+                "changed_again": summary.changed_again,
                 "atomic": plan.is_atomic(),
                 "written": summary.written,
                 "undo_revision": summary.undo_revision,
+                "undo_change": summary.revisions.bounds().map(|_| summary.revisions.to_string()),
             }))?;
         }
-        result.map(|()| summary.written == plan.writes())
+        result.map(|()| summary)
     }
 
-    fn compare(
-        &self,
-        session: &Session,
-        wanted: &mut dyn Iterator<Item = io::Result<Kv>>,
-        summary: &mut Summary,
-    ) -> Result<Plan> {
+    fn compare(&self, session: &Session, wanted: Goal<'_>, summary: &mut Summary) -> Result<Plan> {
         let shows_values = !self.flags.keys_only && (self.flags.dry_run || !self.is_import);
         let mut counter = Counter::new("Comparing", None);
         let mut printed = Ok(());
         let mut neighbours = Neighbours::new(&self.prefix);
+        let is_undo = matches!(wanted, Goal::Undo(_));
         let mut report = |key: &[u8], difference: Difference<'_>| {
             counter.add();
             let verb = summary.add(&difference);
@@ -168,6 +215,9 @@ impl Review<'_> {
             let detail = match difference {
                 Difference::Leased if summary.leased <= LEASED_SHOWN || self.flags.limit == 0 => {
                     " (lease)".to_owned()
+                }
+                Difference::ChangedAgain if summary.changed_again <= self.flags.limit() => {
+                    " (changed again)".to_owned()
                 }
                 Difference::Change { .. } if summary.writes() > self.flags.limit() => return,
                 Difference::Change { before, after } if shows_values => {
@@ -185,9 +235,13 @@ impl Review<'_> {
                 ));
             }
         };
-        let plan =
-            Plan::new(wanted, &self.scope, &mut session.cluster.clone(), &mut report).map_err(failure)?;
-        if !self.flags.exact_prefix {
+        let cluster = &mut session.cluster.clone();
+        let plan = match wanted {
+            Goal::Keys(keys) => Plan::new(keys, &self.scope, cluster, &mut report),
+            Goal::Undo(change) => Plan::undo(change, &self.scope, cluster, &mut report),
+        };
+        let plan = plan.map_err(failure)?;
+        if !self.flags.exact_prefix && !is_undo {
             neighbours.check().map_err(|doubt| {
                 Failure::error(doubt)
                     .because(Cause::DoubtfulPrefix)
@@ -230,7 +284,8 @@ impl Review<'_> {
             leased,
             ..
         } = *summary;
-        if let hidden @ 1.. = plan.writes().saturating_sub(self.flags.limit()) {
+        let beyond_limit = |count: usize| count.saturating_sub(self.flags.limit());
+        if let hidden @ 1.. = beyond_limit(plan.writes()) + beyond_limit(summary.changed_again) {
             session.say(&format!("... and {hidden} more (--limit=0 shows all)"))?;
         }
         session.say(&format!(
@@ -240,6 +295,12 @@ impl Review<'_> {
             session.say(&format!(
                 "Skipping {} with a lease. See docs/undo.md#keys-with-leases",
                 keys(leased)
+            ))?;
+        }
+        if summary.changed_again > 0 {
+            session.say(&format!(
+                "Keeping {} that changed again.",
+                keys(summary.changed_again)
             ))?;
         }
         if plan.writes() == 0 {
@@ -278,40 +339,47 @@ impl Review<'_> {
     fn apply(&self, session: &mut Session, plan: &Plan, summary: &mut Summary) -> Result {
         // Not the revision of the preview: an undo must keep what others wrote while the user was reading.
         let revision = session.revision(&self.scope.range)?;
-        let undo = self.undo_commands(session, plan, revision);
         if !plan.is_atomic() {
-            session.say(&format!(
-                "If this is interrupted, run it again, or roll back to revision {revision}."
-            ))?;
+            session.say("If this is interrupted, run it again, or use `rollback` to find and undo it.")?;
         }
         let mut counter = Counter::new("Writing", Some(plan.writes()));
         let mut conflicts = 0;
-        let result = plan.apply(&mut session.cluster, &mut |action, key| {
-            counter.add();
-            if action != Action::Conflict {
-                summary.written += 1;
-                return;
-            }
-            conflicts += 1;
-            if !plan.is_atomic() && conflicts <= self.flags.limit() {
-                counter.hide();
-                print_error!("conflict {}", show_key(key));
-            }
-        });
+        let result = plan.apply(
+            &mut session.cluster,
+            &mut summary.revisions,
+            &mut |action, key| {
+                counter.add();
+                if action != Action::Conflict {
+                    summary.written += 1;
+                    return;
+                }
+                conflicts += 1;
+                if !plan.is_atomic() && conflicts <= self.flags.limit() {
+                    counter.hide();
+                    print_error!("conflict {}", show_key(key));
+                }
+            },
+        );
         counter.hide();
         let last_write = session.cluster.client.last_write();
         let is_unknown = matches!(result, Err(restore_prefix::RunError::Cluster(_)))
             && last_write != Some(Outcome::NotApplied);
         if is_unknown {
-            session.say("The last transaction may have been applied too. A new run shows what is left.")?;
+            session.say(
+                "The last transaction may have been applied too. A new run shows what is left. Before you undo this on \
+                 etcd, look for that revision in the list of `rollback`.",
+            )?;
         }
         if summary.written > 0 || is_unknown {
             summary.undo_revision = Some(revision);
-            session.say(&format!(
-                "Changed {} of {}. To undo this, run:\n  {undo}",
-                summary.written,
-                keys(plan.writes())
-            ))?;
+            let count = format!("Changed {} of {}.", summary.written, keys(plan.writes()));
+            if summary.written == 0 {
+                session.say(&count)?;
+            } else {
+                let prefixes = plan.undo_prefixes(&self.prefix);
+                let undo = (session.cluster).undo_commands(&session.program, &summary.revisions, &prefixes);
+                session.say(&format!("{count} To undo this, run:\n{undo}"))?;
+            }
         } else {
             session.say(UNCHANGED)?;
         }
@@ -323,32 +391,5 @@ impl Review<'_> {
             ));
         }
         Ok(())
-    }
-
-    fn undo_commands(&self, session: &mut Session, plan: &Plan, revision: i64) -> String {
-        let command = |prefix: Bytes| {
-            let mut neighbours = Neighbours::new(&prefix);
-            if neighbours.is_doubtful() {
-                let folder = KeyRange::prefix([&prefix[..], b"/"].concat().into());
-                let present = restore_prefix::Pages::new(&folder, 0)
-                    .pop(&mut session.cluster)
-                    .ok()
-                    .flatten();
-                for kv in plan
-                    .versions()
-                    .flatten()
-                    .chain(present)
-                    .filter(|kv| kv.key.starts_with(&prefix))
-                {
-                    neighbours.add(&kv.key, true);
-                }
-            }
-            rollback_command_with(&session.program, &prefix, revision, neighbours.check().is_err())
-        };
-        plan.undo_prefixes(&self.prefix)
-            .into_iter()
-            .map(command)
-            .collect::<Vec<_>>()
-            .join("\n  ")
     }
 }

@@ -1,13 +1,15 @@
 //! Lists the latest changes of a prefix that a rollback can undo. A watch replays them, which works with etcd too.
 
-use super::session::{OTHER_SOURCES, is_json, probe, rollback_command};
+use super::session::{OTHER_SOURCES, is_json, probe};
 use super::time::History;
+use crate::command::attribution::batches;
 use crate::context::{Context, revision};
 use crate::exit::Result;
 use crate::output::print_line;
+use crate::print::attribution::message;
 use crate::print::console::{columns, padded, printable, time};
 use crate::replay::Replay;
-use crate::{go, progress};
+use crate::{go, progress, undo};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use client::pb::etcdserverpb::RangeRequest;
@@ -16,16 +18,20 @@ use client::pb::quorate::attribution::v1::{Author, AuthorsRequest, KeyRevision, 
 use client::pb::quorate::console::v1::RevisionTime;
 use client::{Client, kv};
 use model::KeyRange;
+use restore_prefix::Revisions;
 use serde_json::json;
-use std::collections::{HashSet, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 /// Revisions that are searched first. The whole history can be gigabytes.
 const FIRST_WINDOW: i64 = 1000;
 
-/// What one revision did to the prefix.
+/// What one change did to the prefix.
 #[derive(Default)]
 struct Row {
+    /// Its first revision under the prefix.
     revision: i64,
+    /// Its other revisions under the prefix.
+    later: Vec<i64>,
     time: Option<RevisionTime>,
     author: Author,
     created: u64,
@@ -39,7 +45,7 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
     let client = context.client().await?;
     let range = KeyRange::prefix(prefix.clone());
     let line = |elapsed: std::time::Duration| format!("Searching the history: {} s", elapsed.as_secs());
-    let (mut rows, compacted) = progress::during(undoable(&client, &range, limit), line).await?;
+    let (mut rows, compacted) = progress::during(changes(&client, &range, limit), line).await?;
     let mut history = History::new(&client);
     for row in &mut rows {
         // etcd has no times, and the list is useful without them.
@@ -47,13 +53,6 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
             break;
         };
         row.time = change.and_then(|change| change.time);
-        let changes = vec![KeyRevision {
-            key: row.first_key.clone().into(),
-            revision: row.revision,
-        }];
-        if let Ok(mut response) = client.authors(AuthorsRequest { changes }).await {
-            row.author = response.authors.pop().unwrap_or_default();
-        }
     }
     if is_json {
         return print_line(json!({ "revisions": rows.iter().map(Row::json).collect::<Vec<_>>() }));
@@ -74,11 +73,15 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
         ))?;
         rows.iter()
             .try_for_each(|row| print_line(row.line(width, time_width, key_width)))?;
-        let command = rollback_command(&context.program, prefix, newest.revision - 1);
-        print_line(format!(
-            "\nTo undo revision {}, return to the one before it:\n  {command}",
-            newest.revision
-        ))?;
+        let revisions = Revisions::from_iter(newest.later.iter().copied().chain([newest.revision]));
+        let command = undo::commands(
+            &client,
+            &context.program,
+            &revisions,
+            std::slice::from_ref(prefix),
+        )
+        .await;
+        print_line(format!("\nTo undo change {}, run:\n{command}", newest.revision))?;
     } else {
         print_line("The history has no changes under this prefix that can be undone.")?;
     }
@@ -88,6 +91,63 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
         print_error!("The history before revision {compacted} has been compacted.\n{OTHER_SOURCES}");
     }
     Ok(())
+}
+
+/// Like [`undoable`], with one row for all revisions of a bulk operation, and with authors.
+async fn changes(client: &Client, range: &KeyRange, limit: usize) -> client::Result<(Vec<Row>, i64)> {
+    let mut revisions_max = limit;
+    loop {
+        let (mut rows, compacted) = undoable(client, range, revisions_max).await?;
+        attribute(client, &mut rows).await;
+        let has_older = rows.len() == revisions_max;
+        let oldest = rows.last().map_or(0, |row| row.revision);
+        let mut rows = join(rows);
+        rows.truncate(limit);
+        let is_cut = |row: &Row| (1..oldest).contains(&row.author.change);
+        if !has_older || (rows.len() == limit && !rows.iter().any(is_cut)) {
+            return Ok((rows, compacted));
+        }
+        revisions_max = revisions_max.saturating_mul(8);
+    }
+}
+
+/// etcd has no authors, and the list is useful without them.
+async fn attribute(client: &Client, rows: &mut [Row]) {
+    let wanted = Vec::from_iter(rows.iter().map(|row| KeyRevision {
+        key: row.first_key.clone().into(),
+        revision: row.revision,
+    }));
+    let mut rows = rows.iter_mut();
+    for batch in batches(&wanted, |change| change.key.len()) {
+        let changes = batch.to_vec();
+        let Ok(response) = client.authors(AuthorsRequest { changes }).await else {
+            return;
+        };
+        for (author, row) in response.authors.into_iter().zip(&mut rows) {
+            row.author = author;
+        }
+    }
+}
+
+/// Joins the rows of each bulk operation, in the place of its newest one.
+fn join(rows: Vec<Row>) -> Vec<Row> {
+    let (mut joined, mut places) = (Vec::<Row>::new(), HashMap::<i64, usize>::new());
+    for row in rows {
+        let Some(place) = places.get(&row.author.change).filter(|_| row.author.change != 0) else {
+            places.insert(row.author.change, joined.len());
+            joined.push(row);
+            continue;
+        };
+        let whole = &mut joined[*place];
+        whole
+            .later
+            .push(std::mem::replace(&mut whole.revision, row.revision));
+        whole.created += row.created;
+        whole.changed += row.changed;
+        whole.deleted += row.deleted;
+        whole.first_key = row.first_key;
+    }
+    joined
 }
 
 /// Like [`search`], without rows for keys that have got a lease since, which a rollback skips too.
@@ -113,12 +173,12 @@ async fn undoable(client: &Client, range: &KeyRange, limit: usize) -> client::Re
     }
 }
 
-/// Returns whether a rollback to the revision before an event changes its key, provided that the key has no lease now.
+/// Returns whether the undo of an event changes its key, provided that the key has no lease now.
 fn is_undoable(event: &kv::Event) -> bool {
     let after = Some(&event.kv).filter(|kv| kv.version != 0);
     match &event.prev_kv {
         None => event.kv.lease == 0,
-        Some(before) => before.lease == 0 && after.is_none_or(|kv| kv.lease != 0 || kv.value != before.value),
+        Some(before) => before.lease == 0 && after.is_none_or(|kv| kv.lease == 0 && kv.value != before.value),
     }
 }
 
@@ -212,8 +272,9 @@ impl Row {
             (Kind::LeaseEnded, _) => "(lease ended)".to_owned(),
             (Kind::Unknown, _) => "unknown".to_owned(),
         };
+        let message = message(&self.author);
         format!(
-            "{revision:>width$}  {time:<time_width$}  {created:>7}  {changed:>7}  {deleted:>7}  {key}  {user}"
+            "{revision:>width$}  {time:<time_width$}  {created:>7}  {changed:>7}  {deleted:>7}  {key}  {user}{message}"
         )
     }
 
@@ -223,6 +284,7 @@ impl Row {
             "time_ms": self.time.map(|time| time.time_ms),
             "error_ms": self.time.map(|time| time.error_ms),
             "user": (self.author.kind() == Kind::Write).then_some(&self.author.user),
+            "message": Some(&self.author.message).filter(|message| !message.is_empty()),
             "created": self.created,
             "changed": self.changed,
             "deleted": self.deleted,

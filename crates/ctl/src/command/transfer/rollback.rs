@@ -1,18 +1,18 @@
 //! `rollback`
 
 use super::review::{Review, ReviewFlags};
-use super::session::{self, Session, failure, history_failure};
+use super::session::{self, OTHER_SOURCES, Session, failure, history_failure};
 use super::{revisions, time};
 use crate::context::Context;
 use crate::exit::{Cause, Failure, Result};
 use crate::manual::Page;
 use crate::progress::Counter;
-use crate::shell;
+use crate::{go, shell};
 use bytes::Bytes;
 use clap::Args;
 use key_file::{Syntax, Writer};
 use model::KeyRange;
-use restore_prefix::{Pages, Sorted, Sorter};
+use restore_prefix::{Change, ChangeError, Pages, Revisions, Sorted, Sorter};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
@@ -20,11 +20,18 @@ use std::path::PathBuf;
 /// Documentation of the command.
 pub(crate) const PAGES: &[Page] = &[Page {
     path: "rollback",
-    args: &[("PREFIX", "Prefix to roll back")],
+    args: &[(
+        "[PREFIX]",
+        "Prefix to roll back. With --change, only the keys under it are undone",
+    )],
     examples: &[
         (
             "List recent changes under a prefix",
             "quoratectl rollback config/",
+        ),
+        (
+            "Undo the change at revision 1234, and keep all later ones",
+            "quoratectl rollback --change=1234",
         ),
         (
             "Undo all changes after revision 1234",
@@ -43,6 +50,9 @@ pub(crate) struct Flags {
     /// Roll back all keys instead of a prefix
     #[arg(long)]
     all: bool,
+    /// Undo only the change that has this revision. Also takes a list such as 12-19,22
+    #[arg(long, value_name = "REVISION", conflicts_with_all = ["to_revision", "to_time"])]
+    change: Option<Revisions>,
     /// Roll back to this revision
     #[arg(long, value_name = "REVISION")]
     to_revision: Option<i64>,
@@ -54,7 +64,14 @@ pub(crate) struct Flags {
 }
 
 pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
-    let prefix = session::prefix(&flags.args, flags.all)?;
+    let is_whole_change = flags.change.is_some() && flags.args.is_empty();
+    let prefix = session::prefix(&flags.args, flags.all || is_whole_change)?;
+    if let Some(named) = flags.change {
+        return Session::run(context, move |session| {
+            undo(session, &flags.review, prefix, &named)
+        })
+        .await;
+    }
     let revision = match (flags.to_revision, flags.to_time) {
         (None, None) => return revisions::list(context, &prefix, flags.review.limit()).await,
         (Some(revision @ 1..), None) => revision,
@@ -66,6 +83,39 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
         roll_back(session, &flags.review, prefix, revision)
     })
     .await
+}
+
+fn undo(session: &mut Session, flags: &ReviewFlags, prefix: Bytes, named: &Revisions) -> Result {
+    let change = Change::read(&mut session.cluster, named, &prefix, &std::env::temp_dir());
+    let change = change.map_err(|error| match error {
+        ChangeError::Run(error) => failure(error),
+        ChangeError::Compacted(_) | ChangeError::LostBeginning(_) => {
+            Failure::error(error).with_line(Some(OTHER_SOURCES))
+        }
+        error => Failure::error(error),
+    })?;
+    if let Some(warning) = &change.warning {
+        print_error!("Warning: {warning}");
+    }
+    let mut subject = format!("change {}", change.revisions.iter().next().unwrap_or(0));
+    if let count @ 2.. = change.revisions.iter().count() {
+        subject += &format!(" ({count} revisions)");
+    }
+    if !change.message.is_empty() {
+        subject += &format!(", {},", go::quote(change.message.as_bytes()));
+    }
+    if !prefix.is_empty() {
+        subject += &format!(" under {}", go::quote(&prefix));
+    }
+    session.say(&format!("Undoing {subject} will make these changes:"))?;
+    let latest = session.revision(&change.range)?;
+    let review = Review {
+        flags,
+        scope: flags.scope(change.range.clone(), latest, false),
+        prefix,
+        is_import: false,
+    };
+    review.undo(session, &change)
 }
 
 fn roll_back(session: &mut Session, flags: &ReviewFlags, prefix: Bytes, revision: i64) -> Result {

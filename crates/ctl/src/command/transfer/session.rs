@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::output::print_line;
 use crate::print::Format;
-use crate::shell;
+use crate::undo;
 use bytes::Bytes;
 use client::pb::etcdserverpb::RangeRequest;
 use model::{KeyRange, Rejection};
@@ -22,7 +22,7 @@ pub(super) const OTHER_SOURCES: &str = "Older values may still be in one of thes
 /// What a command needs on its own thread.
 pub(super) struct Session {
     pub cluster: BlockingClient,
-    /// See [`shell::program`].
+    /// See [`crate::shell::program`].
     pub program: String,
     pub is_json: bool,
 }
@@ -93,23 +93,8 @@ pub(super) fn prefix(args: &[OsString], all: bool) -> Result<Bytes> {
 
 /// Returns the command that returns a prefix to a revision.
 pub(super) fn rollback_command(program: &str, prefix: &[u8], revision: i64) -> String {
-    rollback_command_with(program, prefix, revision, false)
-}
-
-/// Like [`rollback_command`]. With `is_exact`, the command accepts a prefix that also selects neighbouring keys.
-pub(super) fn rollback_command_with(program: &str, prefix: &[u8], revision: i64, is_exact: bool) -> String {
-    let flags = format!(
-        "{}--to-revision {revision}",
-        if is_exact { "--exact-prefix " } else { "" }
-    );
-    // An argument cannot contain a zero byte.
-    let prefix = prefix.split(|byte| *byte == 0).next().unwrap_or_default();
-    let word = shell::quote(prefix);
-    match prefix {
-        [] => format!("{program} rollback --all {flags}"),
-        [b'-', ..] => format!("{program} rollback {flags} -- {word}"),
-        _ => format!("{program} rollback {word} {flags}"),
-    }
+    let flags = format!("--to-revision {revision}");
+    undo::rollback(program, prefix, &flags).unwrap_or_else(|| format!("{program} rollback --all {flags}"))
 }
 
 /// Returns a number of keys in words.
@@ -139,7 +124,7 @@ pub(super) fn failure(error: impl Into<RunError>) -> Failure {
             ..
         }) => match rejection {
             Rejection::Compacted => Some("A compaction interrupted the command. Run it again."),
-            Rejection::TooManyOps => Some("Set --max-txn-ops to the limit of the servers."),
+            Rejection::TooManyOps => Some("Set --max-txn-ops to the lowest limit of the servers."),
             Rejection::RequestTooLarge => Some(
                 "A value, or a transaction of several, exceeds max-request-bytes on the servers (1.5 MiB by default). \
                      Raise that, split the value, or lower --max-txn-ops.",

@@ -7,7 +7,7 @@ use client::pb::quorate::attribution::v1::{PreviewImportRequest, PreviewImportRe
 use key_file::{PreviewError, Upload};
 
 /// The default of the servers.
-const TXN_OPS_MAX: usize = 128;
+pub(super) const TXN_OPS_MAX: usize = 128;
 
 pub(super) async fn preview(
     client: &Client,

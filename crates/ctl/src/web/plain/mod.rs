@@ -5,6 +5,7 @@
 
 mod import;
 mod overview;
+mod rollback;
 mod source;
 
 use super::calls::Reply;
@@ -69,6 +70,7 @@ impl Plain {
                 Err(CallError::new(UNIMPLEMENTED, format!("this needs {REQUIREMENT}")))
             }
             "preview-import" => reply(codec, &import::preview(&self.client, codec.parse(body)?).await?),
+            "preview-rollback" => reply(codec, &rollback::preview(&self.client, codec.parse(body)?).await?),
             "history" => Ok(self.lines(codec, Query::history(codec.parse(body)?, host)?)),
             "diff" => Ok(self.lines(codec, Query::diff(codec.parse(body)?, host)?)),
             "search" => {

@@ -221,6 +221,8 @@ impl Services {
             Rpc::Sizes => unary!(self.console, request, sizes),
             Rpc::Watchers => unary!(self.console, request, watchers),
             Rpc::PreviewImport => unary!(self.console, request, preview_import),
+            Rpc::PreviewRollback => unary!(self.console, request, preview_rollback),
+            Rpc::DescribeChange => unary!(self.console, request, describe_change),
             Rpc::SiteState => unary!(self.sites, request, state),
             Rpc::SiteSwitch => unary!(self.sites, request, switch),
             Rpc::SitePromote => unary!(self.sites, request, promote),

@@ -305,6 +305,12 @@ fn table(leases: &Leases) -> Vec<Row> {
         ), none()),
         // Needs some readable keys. Each of its reads is then checked as the caller's own.
         ("/quorate.attribution.v1.Attribution/PreviewImport", Policy::Keys { own: vec![none()], others: Vec::new() }, none()),
+        ("/quorate.attribution.v1.Attribution/PreviewRollback", keys(
+            ["a/", "a/1"].map(|prefix| attribution::PreviewRollbackRequest { prefix: prefix.into(), delete_all: true, ..Default::default() }),
+            ["a", "b"].map(|prefix| attribution::PreviewRollbackRequest { prefix: prefix.into(), delete_all: true, ..Default::default() }),
+        ), none()),
+        // Needs some readable keys, and says only that a change of other keys is restricted.
+        ("/quorate.attribution.v1.Attribution/DescribeChange", Policy::Keys { own: vec![none()], others: Vec::new() }, none()),
         ("/quorate.console.v1.Console/Overview", Users, none()),
         ("/quorate.console.v1.Console/SlowRequests", Users, none()),
         // A prefix with some readable keys is accepted, and the response has only these.

@@ -3,6 +3,7 @@
 
 mod plans;
 mod restricted;
+mod undo;
 
 use apply::{Client, StateMachine};
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use model::pb::etcdserverpb::{
 };
 use model::{ClusterId, Command, KeyRange, LogIndex, Rejection, Request, Response, Term};
 use mvcc::Read;
-use restore_prefix::{Action, CallError, Cluster, Policy, PrefixBug};
+use restore_prefix::{Action, CallError, Cluster, Policy, PrefixBug, Revisions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ type Keys = BTreeMap<Bytes, (Bytes, i64)>;
 
 struct Member {
     machine: StateMachine,
+    backend: Arc<MemoryBackend>,
     leases: BTreeSet<i64>,
     random: SplitMix64,
     has_faults: bool,
@@ -37,18 +39,24 @@ struct Member {
     read_until: Bytes,
 }
 
+fn open(backend: &Arc<MemoryBackend>) -> StateMachine {
+    let options = apply::Options {
+        cluster: ClusterId(1),
+        quota_bytes: None,
+        mvcc: mvcc::Options::default(),
+        lease: lease::Options::default(),
+        tokens: Arc::new(auth::Tokens::open("", Duration::ZERO).unwrap()),
+        learners_max: 1,
+    };
+    StateMachine::open(backend.clone(), options).unwrap()
+}
+
 impl Member {
     fn new(seed: u64) -> Member {
-        let options = apply::Options {
-            cluster: ClusterId(1),
-            quota_bytes: None,
-            mvcc: mvcc::Options::default(),
-            lease: lease::Options::default(),
-            tokens: Arc::new(auth::Tokens::open("", Duration::ZERO).unwrap()),
-            learners_max: 1,
-        };
+        let backend = Arc::new(MemoryBackend::new());
         let mut member = Member {
-            machine: StateMachine::open(Arc::new(MemoryBackend::new()), options).unwrap(),
+            machine: open(&backend),
+            backend,
             leases: (1..4).collect(),
             random: SplitMix64(seed),
             has_faults: false,
@@ -63,8 +71,13 @@ impl Member {
     }
 
     fn apply(&mut self, request: Request) -> Result<Response, Rejection> {
+        self.apply_as("", request)
+    }
+
+    fn apply_as(&mut self, user: &str, request: Request) -> Result<Response, Rejection> {
         let index = LogIndex(self.machine.applied().index.0 + 1);
-        let command = Command::new(index.0, request);
+        let mut command = Command::new(index.0, request);
+        command.username = user.into();
         let applied = self.machine.apply(index, Term(1), &command, Client::Waits(None));
         self.machine.commit().unwrap();
         applied.unwrap().result
@@ -152,18 +165,18 @@ impl Cluster for Member {
         Ok(self.machine.applied_state().store.view().range(&request).unwrap())
     }
 
-    fn txn(&mut self, request: TxnRequest) -> Result<bool, CallError> {
+    fn txn(&mut self, request: TxnRequest) -> Result<Option<i64>, CallError> {
         self.race();
         if self.has_faults && self.random.one_in(20) {
             self.expire_lease();
         }
         self.fail()?;
-        if request.success.len() > 5 {
+        if request.compare.len().max(request.success.len()) > 5 {
             return Err(CallError::Rejected(Rejection::TooManyOps));
         }
         let response = self.apply(Request::Txn(request)).map_err(CallError::Rejected)?;
         self.fail()?;
-        Ok(matches!(response, Response::Txn(txn) if txn.succeeded))
+        Ok(matches!(response, Response::Txn(txn) if txn.succeeded).then(|| self.machine.revision().0))
     }
 
     fn has_lease(&mut self, id: i64) -> Result<bool, CallError> {
@@ -176,14 +189,13 @@ impl Cluster for Member {
 fn expected(saved: &Keys, member: &Member, policy: Policy) -> Keys {
     let mut keys = member.keys();
     if policy.delete_extra {
-        keys.retain(|key, _| !key.starts_with(PREFIX) || saved.contains_key(key));
+        keys.retain(|key, (_, lease)| !key.starts_with(PREFIX) || saved.contains_key(key) || *lease != 0);
     }
     for (key, (value, lease)) in saved.iter().filter(|(key, _)| key.starts_with(PREFIX)) {
-        let may_write = policy.overwrite || !keys.contains_key(key);
-        let has_value = keys.get(key).is_some_and(|(live, _)| live == value);
-        if may_write && (*lease == 0 || member.leases.contains(lease)) {
-            keys.insert(key.clone(), (value.clone(), *lease));
-        } else if may_write && policy.include_expired && !has_value {
+        let may_write = keys
+            .get(key)
+            .is_none_or(|(_, lease)| policy.overwrite && *lease == 0);
+        if may_write && (*lease == 0 || (policy.include_expired && !member.leases.contains(lease))) {
             keys.insert(key.clone(), (value.clone(), 0));
         }
     }
@@ -207,7 +219,14 @@ fn check(seed: u64) -> Result<(), String> {
     let run = |member: &mut Member, policy| {
         let mut actions = Vec::new();
         let mut report = |action, key: &[u8]| actions.push((Bytes::copy_from_slice(key), action));
-        let result = restore_prefix::run(&*view, &range, member, policy, &mut report);
+        let result = restore_prefix::run(
+            &*view,
+            &range,
+            member,
+            policy,
+            &mut Revisions::default(),
+            &mut report,
+        );
         actions.sort();
         result.ok().map(|()| actions)
     };

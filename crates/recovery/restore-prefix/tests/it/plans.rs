@@ -5,7 +5,7 @@ use bytes::Bytes;
 use model::pb::etcdserverpb::CompactionRequest;
 use model::{KeyRange, Request};
 use restore_prefix::{
-    Action, Difference, Kv, Pages, Plan, PlanBug, Scope, Sorted, Sorter, TempFiles, new_kv,
+    Action, Difference, Kv, Pages, Plan, PlanBug, Revisions, Scope, Sorted, Sorter, TempFiles, new_kv,
 };
 use std::collections::BTreeMap;
 use std::env::temp_dir;
@@ -37,6 +37,7 @@ fn scope(member: &Member, prune: bool, writes_max: usize) -> Scope {
         prune,
         writes_max,
         temp_dir: temp_dir(),
+        message: String::new(),
     }
 }
 
@@ -80,7 +81,7 @@ fn disturbed_run(member: &mut Member, wanted: &Sorted, prune: bool) -> Result<()
         .unwrap();
 
     let mut reports = BTreeMap::new();
-    let result = plan.apply(member, &mut |action, key| {
+    let result = plan.apply(member, &mut Revisions::default(), &mut |action, key| {
         reports.insert(Bytes::copy_from_slice(key), action);
     });
     member.has_faults = false;
@@ -109,7 +110,8 @@ fn disturbed_run(member: &mut Member, wanted: &Sorted, prune: bool) -> Result<()
 fn quiet_run(member: &mut Member, wanted: &Sorted, prune: bool) -> Preview {
     let scope = scope(member, prune, 5);
     let (plan, preview) = plan(member, wanted, &scope);
-    plan.apply(member, &mut |_, _| {}).unwrap();
+    plan.apply(member, &mut Revisions::default(), &mut |_, _| {})
+        .unwrap();
     preview
 }
 

@@ -8,7 +8,7 @@ use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest};
 use model::{Command, KeyRange, Rejection};
 use prost::Message;
-use restore_prefix::{CallError, Cluster, Neighbours, Plan, Scope, new_kv};
+use restore_prefix::{CallError, Cluster, Neighbours, Plan, Revisions, Scope, new_kv};
 use std::collections::BTreeMap;
 
 const WRITABLE: [&str; 2] = ["a/x/", "p/"];
@@ -70,7 +70,7 @@ impl Cluster for Restricted {
         self.member.range(request)
     }
 
-    fn txn(&mut self, request: TxnRequest) -> Result<bool, CallError> {
+    fn txn(&mut self, request: TxnRequest) -> Result<Option<i64>, CallError> {
         if request.encoded_len() > REQUEST_BYTES_MAX + (512 << 10) {
             return Err(CallError::Rejected(Rejection::RequestTooLarge));
         }
@@ -79,7 +79,7 @@ impl Cluster for Restricted {
             let before = (self.has_alarm, self.log.clone());
             let result = self.admit(&rehearsed);
             (self.has_alarm, self.log) = before;
-            return result.map(|()| true).map_err(CallError::Rejected);
+            return result.map(|()| Some(0)).map_err(CallError::Rejected);
         }
         if !apply::txn::is_read_only(&request) {
             self.admit(&request).map_err(CallError::Rejected)?;
@@ -137,6 +137,7 @@ pub(crate) fn check(seed: u64) -> Result<(), &'static str> {
         revision: member.machine.revision().0,
         prune: false,
         temp_dir: std::env::temp_dir(),
+        message: String::new(),
     };
     let cluster = &mut Restricted {
         member,
@@ -167,7 +168,7 @@ pub(crate) fn check(seed: u64) -> Result<(), &'static str> {
         !is_known || is_read_only == wanted.keys().all(is_denied),
         "a user who can only read is recognized",
     )?;
-    _ = plan.apply(cluster, &mut |_, _| {});
+    _ = plan.apply(cluster, &mut Revisions::default(), &mut |_, _| {});
     let (after, undo) = (cluster.member.keys(), plan.undo_prefixes(b""));
     let is_done = wanted
         .iter()

@@ -1,6 +1,6 @@
 //! The authors, tokens, compaction records, exports and setup folders of each release still work.
 
-use compatibility::files::{authors, compactions, exports, setup, tokens};
+use compatibility::files::{authors, changes, compactions, exports, setup, tokens};
 use compatibility::{Build, recorded};
 use std::path::PathBuf;
 use std::process::Command;
@@ -67,6 +67,18 @@ async fn unreadable_ages_are_noticed() {
 async fn members_remember_the_authors() {
     for file in files(authors::FILE) {
         authors::check(&Build::current(), &file).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn members_remember_which_revisions_are_one_change() {
+    let dir = tempfile::tempdir().unwrap();
+    changes::record(&Build::current(), dir.path()).await.unwrap();
+    for file in recorded(changes::FILE)
+        .into_iter()
+        .chain([dir.path().join(changes::FILE)])
+    {
+        changes::check(&Build::current(), &file).await.unwrap();
     }
 }
 

@@ -131,8 +131,16 @@ async fn a_dry_run_predicts_the_import() -> anyhow::Result<()> {
         )?;
         write(format!("{many}c/x=1"))?;
         let output = run(&cluster, "--user shop:s import f.env", 0, "Changed 301 of 301")?;
-        assert!(
-            output.contains("rollback a/ --to-revision 1\n") && output.contains("rollback c/x "),
+        // etcd shows a change only to a user who names the prefixes.
+        let commands = output
+            .lines()
+            .filter_map(|line| line.strip_prefix("  quoratectl "));
+        for command in commands {
+            run(&cluster, &format!("{command} --password=s --yes"), 0, "Changed")?;
+        }
+        assert_eq!(
+            run(&cluster, "--user root:r get --from-key a", 0, "")?,
+            "",
             "{output}"
         );
     }

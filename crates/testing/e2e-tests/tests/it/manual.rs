@@ -270,8 +270,8 @@ fn the_backup_tutorial_works() {
         &[
             ("quorate --config-file", "{}eventually quoratectl endpoint health"),
             ("quorateutl backup verify", "backed_up {}"),
-            ("quoratectl rollback config/shop/ --to", "echo y | {}"),
-            ("quoratectl rollback", "{} | grep -e '--to-revision 3$'…"),
+            ("quoratectl rollback --change", "echo y | {}"),
+            ("quoratectl rollback", "{} | grep -e '--change 4$'…"),
         ],
     );
 }

@@ -3,6 +3,7 @@
 use crate::services::console::call::Call;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
+use apply::changes::Operation;
 use attribution::pb;
 use model::KeyRange;
 use model::pb::etcdserverpb::RangeRequest;
@@ -47,6 +48,10 @@ fn author(shared: &Shared, caller: &Caller, change: pb::KeyRevision) -> Result<O
         }));
     }
     let mut author = node.ledger().lock().author(revision);
+    if let Some(operation) = Operation::of(&node.view(), revision).map_err(read_error)? {
+        author.set_kind(pb::author::Kind::Write);
+        (author.change, author.user, author.message) = (operation.first, operation.user, operation.message);
+    }
     (author.time_ms, author.error_ms) = shared
         .monitor
         .revision_time(revision, time_ms())

@@ -3,8 +3,12 @@
 #[cfg(feature = "console")]
 mod authors;
 #[cfg(feature = "console")]
+mod changes;
+#[cfg(feature = "console")]
 mod import;
 mod load;
+#[cfg(feature = "console")]
+mod local;
 #[cfg(feature = "console")]
 mod locks;
 mod observations;
@@ -77,6 +81,28 @@ impl Attribution for Console {
         with_queries!(request, {
             let (call, request) = Call::open(&self.0, request).await?;
             import::preview(&self.0, &call, request).await.map(Response::new)
+        })
+    }
+
+    async fn preview_rollback(
+        &self,
+        request: Request<pb::PreviewRollbackRequest>,
+    ) -> Result<Response<pb::PreviewRollbackResponse>, Status> {
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            changes::preview(&self.0, &call, request).await.map(Response::new)
+        })
+    }
+
+    async fn describe_change(
+        &self,
+        request: Request<pb::DescribeChangeRequest>,
+    ) -> Result<Response<pb::DescribeChangeResponse>, Status> {
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            changes::describe(&self.0, &call, request)
+                .await
+                .map(Response::new)
         })
     }
 

@@ -1,0 +1,30 @@
+//! Previews a rollback or a deletion here, so that it works with any cluster.
+
+use super::import::TXN_OPS_MAX;
+use crate::blocking::BlockingClient;
+use crate::web::json::{CallError, INTERNAL, INVALID_ARGUMENT};
+use client::Client;
+use client::pb::quorate::attribution::v1::{PreviewRollbackRequest, PreviewRollbackResponse};
+use restore_prefix::PreviewLimits;
+
+pub(super) async fn preview(
+    client: &Client,
+    request: PreviewRollbackRequest,
+) -> Result<PreviewRollbackResponse, CallError> {
+    let mut cluster = BlockingClient::new(client.clone(), tokio::runtime::Handle::current());
+    let preview = move || {
+        let limits = PreviewLimits {
+            writes_max: TXN_OPS_MAX,
+            temp_dir: &std::env::temp_dir(),
+            reserve: &|_| true,
+        };
+        restore_prefix::preview_rollback(&mut cluster, &request, &limits)
+    };
+    let result = tokio::task::spawn_blocking(preview)
+        .await
+        .map_err(|error| CallError::new(INTERNAL, error))?;
+    result.map_err(|error| {
+        let code = error.rejection().map(|rejection| rejection.code() as i32);
+        CallError::new(code.unwrap_or(INVALID_ARGUMENT), error)
+    })
+}
