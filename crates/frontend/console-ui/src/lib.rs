@@ -108,6 +108,7 @@ files! {
     "ttl.js",
     "ui.js",
     "value.js",
+    "versions.js",
     "watch.js",
     "watchers.js",
 }

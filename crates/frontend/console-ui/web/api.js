@@ -6,7 +6,7 @@ import * as connection from './connection.js';
 import * as session from './session.js';
 
 const TIMEOUT_MS = 10_000;
-const IMPORT_TIMEOUT_MS = 60_000;
+const PREVIEW_TIMEOUT_MS = 60_000;
 
 /** `null` until the first overview of a login. */
 let isLocal = null;
@@ -119,7 +119,7 @@ async function send(path, body, signal) {
   else if (rejection) throw new Failure(Code.unauthenticated, rejection.message);
   else if (token) headers.Authorization = token;
   const timeout = new AbortController();
-  const limit = path === 'console/preview-import' ? IMPORT_TIMEOUT_MS : TIMEOUT_MS;
+  const limit = path.startsWith('console/preview-') ? PREVIEW_TIMEOUT_MS : TIMEOUT_MS;
   const timer = setTimeout(() => timeout.abort(), limit);
   let response;
   try {

@@ -15,7 +15,8 @@ import { bytesText } from './ui.js';
  * @typedef {{ key: string, value?: string, create_revision?: string, lease: Lease, created_ms?: string,
  *   held_since_ms?: string }} LeasedKey
  * @typedef {{ leases?: Lease[], keys?: LeasedKey[], missing_members?: string[], time_ms?: string }} Owners
- * @typedef {{ kind?: string, user?: string, time_ms?: string, error_ms?: string }} Author
+ * @typedef {{ kind?: string, user?: string, time_ms?: string, error_ms?: string, change?: string,
+ *   message?: string }} Author
  */
 
 export function unknown() {
@@ -63,10 +64,10 @@ export function ownerView({ user, certificate, address, library } = {}) {
 }
 
 /** @param {Author} [author] */
-export function authorView({ kind, user } = {}) {
-  if (user) return h('b', { class: 'author' }, clientText(user));
+export function authorView({ kind, user, message } = {}) {
   const text = { WRITE: 'anonymous', LEASE_ENDED: 'lease expired or revoked' }[kind] ?? 'unknown user';
-  return h('span', { class: 'author muted' }, text);
+  const said = message && h('span', { class: 'author-message key' }, ': ', bytesText(encode(message), 512));
+  return user ? h('span', { class: 'author' }, h('b', {}, clientText(user)), said) : h('span', { class: 'author muted' }, text, said);
 }
 
 /** @param {Author} change */

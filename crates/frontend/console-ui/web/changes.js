@@ -16,10 +16,10 @@ const PART = 50;
 
 /**
  * Returns a list that is loaded from the stream at `path`. `showsKeys` is whether it has changes of several keys.
- * `revisions(change)` returns the two revisions that an opened change compares, and `actions(change, value)` its
- * buttons. A deletion has no value.
+ * `compared` has the two revisions of a comparison, and `actions(change, value)` returns the buttons of an opened
+ * change. A deletion has no value.
  */
-export function changeList(path, request, { showsKeys, revisions = ofHistory, actions, nothing }) {
+export function changeList(path, request, { showsKeys, compared, actions, nothing }) {
   const changes = [];
   /** Approximate times, by revision. */
   const times = new Map();
@@ -34,6 +34,8 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
   /** The values of opened changes: `{ before, after, failure, view }`. */
   const opened = new Map();
   const controller = new AbortController();
+  // Between two revisions, a key can be deleted and created again, so its version number tells nothing.
+  const isCreation = ({ event }) => event.type !== 'DELETE' && (compared ? !event.prev_kv : event.kv.version === '1');
 
   async function more() {
     isLoading = true;
@@ -79,7 +81,7 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
     opened.set(change, values);
     redraw();
     const { key } = change.event.kv;
-    const [from, to] = revisions(change);
+    const [from, to] = compared ?? ofHistory(change);
     const load = (revision) => api.read('console/value', { key, revision }, controller.signal);
     try {
       const isDeletion = change.event.type === 'DELETE';
@@ -171,10 +173,6 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
 function ofHistory({ event }) {
   const revision = BigInt(event.kv.mod_revision);
   return [String(revision - 1n), String(revision)];
-}
-
-function isCreation({ event }) {
-  return event.type !== 'DELETE' && (event.kv.version === '1' || (!event.kv.version && !event.prev_kv));
 }
 
 function comparison({ before, after }) {

@@ -13,22 +13,20 @@ import { button, bytesText, empty, loaded, table } from './ui.js';
 const PART = 10_000;
 const PARTS_MAX = 20;
 const AUTHORS_MAX = 1000;
-/** The console and quoratectl delete many keys in order, in transactions of these sizes. */
-const BATCH_SIZES = [100, 128];
 
 /**
  * @typedef {import('./rollback.js').KeyEvent} KeyEvent
  * @typedef {object} Deletion Its keys are decoded, with one character per byte.
  * @property {string} name The only key, or the prefix of all.
  * @property {string[]} keys Last deleted first.
- * @property {string} revision The first, if there were several transactions.
+ * @property {string} revision The first, if the change took several transactions.
  * @property {import('./attribution.js').Author} [author]
  */
 
 /**
  * Returns the list of deletions under a prefix.
  * @param {string} prefix
- * @param {(prefix: string, revision: string, keys: Set<string>) => void} restore
+ * @param {(prefix: string, revision: string) => void} restore
  */
 export function deletedList(prefix, restore) {
   /** @type {KeyEvent[]} */
@@ -42,13 +40,16 @@ export function deletedList(prefix, restore) {
         for (const { event } of response.changes ?? []) events.push(event);
         cursor = response.cursor ?? '';
       });
-      // Stopping in the middle of a deletion would restore only some of its keys.
+      // Stopping in the middle of a deletion would count only some of its keys.
       if (!cursor || events.at(-1)?.type !== 'DELETE') break;
     }
     const found = deletions(events);
-    const versions = found.slice(0, AUTHORS_MAX).map(({ keys, revision }) => ({ key: btoa(keys.at(-1)), mod_revision: revision }));
-    (await loadAuthors(versions, signal)).forEach((author, i) => (found[i].author = author));
-    return found;
+    for (let start = 0; start < found.length; start += AUTHORS_MAX) {
+      const part = found.slice(start, start + AUTHORS_MAX);
+      const versions = part.map(({ keys, revision }) => ({ key: btoa(keys[0]), mod_revision: revision }));
+      (await loadAuthors(versions, signal)).forEach((author, i) => (part[i].author = author));
+    }
+    return byChange(found);
   });
 
   /** @type {{ title: string, isNumber?: boolean, cell: (row: Deletion) => unknown }[]} */
@@ -57,7 +58,7 @@ export function deletedList(prefix, restore) {
       title: 'Deleted',
       cell: ({ name, keys }) => {
         const href = `#/keys/${toAddress(btoa(name))}${keys.length > 1 ? '*' : ''}`;
-        return h('a', { class: 'mono key', href }, bytesText(btoa(name), 300));
+        return h('a', { class: 'mono key', href }, name ? bytesText(btoa(name), 300) : 'Several prefixes');
       },
     },
     { title: 'Keys', isNumber: true, cell: ({ keys }) => count(keys.length) },
@@ -65,8 +66,7 @@ export function deletedList(prefix, restore) {
     { title: 'By', cell: ({ author }) => [authorView(author), author?.time_ms && `, ${approximateTime(author)}`] },
     {
       title: 'Undo',
-      cell: ({ name, revision, keys }) =>
-        button('Roll back…', () => restore(btoa(name), revision, new Set(keys.map((key) => btoa(key)))), {}),
+      cell: ({ name, revision }) => button('Roll back…', () => restore(btoa(name), revision), {}),
     },
   ];
 
@@ -88,17 +88,11 @@ export function deletedList(prefix, restore) {
 }
 
 /**
- * Groups the keys that are still deleted by revision and top-level prefix.
+ * Groups the keys that are still deleted by revision.
  * @param {KeyEvent[]} events Newest first.
  */
 function deletions(events) {
   const seen = new Set();
-  const { separator } = settings;
-  /** @type {Map<string, number>} */
-  const sizes = new Map();
-  for (const { kv } of events) sizes.set(kv.mod_revision, (sizes.get(kv.mod_revision) ?? 0) + 1);
-  /** @type {Map<string, Deletion>} */
-  const byTop = new Map();
   /** @type {Deletion[]} */
   const found = [];
   for (const { type, kv, prev_kv: old } of events) {
@@ -106,18 +100,39 @@ function deletions(events) {
     seen.add(kv.key);
     if (!isLatest || type !== 'DELETE' || old?.lease) continue;
     const key = atob(kv.key);
-    const revision = kv.mod_revision;
-    const top = key.slice(0, key.indexOf(separator, 1) + 1) || key;
-    let group = byTop.get(top);
-    const isEarlierBatch = group && BATCH_SIZES.includes(sizes.get(revision)) && key < group.keys.at(-1);
-    if (group?.revision !== revision && !isEarlierBatch) {
-      group = { name: key, keys: [], revision };
-      byTop.set(top, group);
-      found.push(group);
-    }
-    group.keys.push(key);
-    group.revision = revision;
-    while (!key.startsWith(group.name)) group.name = group.name.slice(0, group.name.slice(0, -1).lastIndexOf(separator) + 1);
+    if (found.at(-1)?.revision !== kv.mod_revision) found.push({ name: key, keys: [], revision: kv.mod_revision });
+    add(found.at(-1), key);
   }
   return found;
+}
+
+/**
+ * Joins the revisions that the server knows to be one change.
+ * @param {Deletion[]} revisions Newest first.
+ */
+function byChange(revisions) {
+  /** @type {Map<string, Deletion>} */
+  const changes = new Map();
+  for (const part of revisions) {
+    const id = part.author?.change ?? part.revision;
+    const whole = changes.get(id);
+    if (whole) {
+      part.keys.forEach((key) => add(whole, key));
+      whole.revision = part.revision;
+    } else {
+      changes.set(id, part);
+    }
+  }
+  return [...changes.values()];
+}
+
+/**
+ * @param {Deletion} group
+ * @param {string} key
+ */
+function add(group, key) {
+  group.keys.push(key);
+  while (!key.startsWith(group.name)) {
+    group.name = group.name.slice(0, group.name.slice(0, -1).lastIndexOf(settings.separator) + 1);
+  }
 }

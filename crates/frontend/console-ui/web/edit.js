@@ -2,14 +2,13 @@
 
 import * as api from './api.js';
 import { size } from './bytes.js';
+import { Code } from './failure.js';
 
-// The server accepts 128 operations per transaction by default.
+// The size of the first transaction. It is halved until the member accepts it.
 const BATCH = 100;
-const BATCH_BYTES_MAX = 1_000_000;
-// The server's default limits, and the bytes that a change needs besides its key and value.
-const ATOMIC_CHANGES_MAX = 128;
-const ATOMIC_BYTES_MAX = 1532 * 1024;
-const FRAMING_BYTES = 56;
+const BATCH_BYTES_MAX = 512 * 1024;
+
+/** @typedef {{ key: string, revision: string, value?: string }} Write Without a value, the key is deleted. */
 
 function unchanged(key, revision) {
   // A key that does not exist has the revision 0.
@@ -40,73 +39,101 @@ export async function remove(key, revision) {
 }
 
 /**
- * Carries out many changes `{ key, revision, value }`; without value, the key is deleted. Leaves out keys that do not
- * have the revision any more. Calls `progress(done, skipped)` after each transaction. A failure has the `keys` of its
- * transaction.
+ * Deletes the key of a lock or election, if it is still the one that was created at this revision. A leader may have
+ * changed its value since. Returns whether it did.
  */
-export async function changeAll(changes, progress) {
-  let done = 0;
-  let skipped = 0;
-  for (const batch of batches(changes)) {
-    let rest = batch;
-    while (rest.length > 0) {
-      const request = {
-        compare: rest.map(({ key, revision }) => unchanged(key, revision)),
-        success: rest.map(operation),
-        failure: rest.map(({ key }) => ({ request_range: { key, keys_only: true } })),
-      };
-      const response = await api.write('kv/txn', request).catch((failure) => {
-        throw Object.assign(failure, { keys: rest.length });
-      });
-      if (response.succeeded) {
-        done += rest.length;
-        break;
-      }
-      const found = (response.responses ?? []).map(({ response_range: range }) => range?.kvs?.[0]?.mod_revision ?? '0');
-      const same = rest.filter((change, i) => found[i] === String(change.revision ?? 0));
-      skipped += rest.length - same.length;
-      // Not possible unless the response is incomplete. Without this, the loop would not end.
-      if (same.length === rest.length) throw new Error('the transaction failed for an unknown reason');
-      rest = same;
-    }
-    progress(done, skipped);
-  }
-  return { done, skipped };
-}
-
-/** Returns whether the server accepts the changes in one transaction. */
-export function fitsOneTransaction(changes) {
-  if (changes.length > ATOMIC_CHANGES_MAX) return false;
-  const bytes = changes.reduce((sum, { key, value }) => sum + 2 * size(key) + size(value) + FRAMING_BYTES, 0);
-  return changes.length <= 1 || bytes <= ATOMIC_BYTES_MAX;
-}
-
-/** Like `changeAll`, but carries out all changes or none. Returns whether it did. */
-export async function changeAtomically(changes) {
-  const compare = changes.map(({ key, revision }) => unchanged(key, revision));
-  const response = await api.write('kv/txn', { compare, success: changes.map(operation) }).catch((failure) => {
-    throw Object.assign(failure, { keys: changes.length });
+export async function removeClaim(key, createRevision) {
+  const response = await api.write('kv/txn', {
+    compare: [{ key, target: 'CREATE', result: 'EQUAL', create_revision: createRevision }],
+    success: [{ request_delete_range: { key } }],
   });
   return Boolean(response.succeeded);
 }
 
-function operation({ key, revision, value }) {
-  if (value === undefined) return { request_delete_range: { key } };
-  return { request_put: { key, value, ignore_lease: Number(revision ?? 0) === 0 ? undefined : true } };
+/**
+ * Carries out many writes as one change, in several transactions. Leaves out keys that do not have their revision any more.
+ * A failure has the number of `keys` in its transaction.
+ * @param {Write[]} writes
+ * @param {(done: number, skipped: number) => void} progress Called after each transaction.
+ * @param {string[]} revisions Receives the revision of each transaction.
+ */
+export async function changeAll(writes, progress, revisions) {
+  let [done, skipped, limit] = [0, 0, BATCH];
+  /** @param {Write[]} batch */
+  async function send(batch) {
+    const request = {
+      compare: [...batch.map(({ key, revision }) => unchanged(key, revision)), tag(batch[0], revisions[0] ?? '0')],
+      success: batch.map(operation),
+      failure: batch.map(({ key }) => ({ request_range: { key, keys_only: true } })),
+    };
+    let response;
+    try {
+      response = await api.write('kv/txn', request, undefined);
+    } catch (failure) {
+      // Too many operations, or too many bytes.
+      if (failure.code !== Code.invalidArgument || batch.length === 1) throw Object.assign(failure, { keys: batch.length });
+      limit = Math.min(limit, Math.ceil(batch.length / 2));
+      return sendAll(batch);
+    }
+    if (response.succeeded) {
+      revisions.push(response.header.revision);
+      done += batch.length;
+      return progress(done, skipped);
+    }
+    /** @type {{ response_range?: { kvs?: { mod_revision: string }[] } }[]} */
+    const ranges = response.responses ?? [];
+    const same = batch.filter(({ revision }, i) => (ranges[i]?.response_range?.kvs?.[0]?.mod_revision ?? '0') === revision);
+    // Not possible unless the response is incomplete. Without this, the attempts would not end.
+    if (same.length === batch.length) throw new Error('the transaction failed for an unknown reason');
+    skipped += batch.length - same.length;
+    progress(done, skipped);
+    return sendAll(same);
+  }
+  /** @type {(all: Write[]) => Promise<void>} */
+  const sendAll = async (all) => {
+    for (let start = 0; start < all.length; ) {
+      const batch = firstBatch(all.slice(start, start + limit));
+      start += batch.length;
+      await send(batch);
+    }
+  };
+  await sendAll(writes);
 }
 
-function* batches(changes) {
-  let batch = [];
+/**
+ * Like `changeAll`, but carries out all writes or none. Returns their revision, or `null` if a key has changed.
+ * @param {Write[]} writes
+ * @returns {Promise<string | null>}
+ */
+export async function changeAtomically(writes) {
+  const compare = writes.map(({ key, revision }) => unchanged(key, revision));
+  const response = await api.write('kv/txn', { compare, success: writes.map(operation) }, undefined).catch((failure) => {
+    throw Object.assign(failure, { keys: writes.length });
+  });
+  return response.succeeded ? response.header.revision : null;
+}
+
+/**
+ * Returns the condition by which the cluster knows that transactions are one change. It holds whenever the write's own
+ * condition does. The format is that of `ChangeTag` in the crate `model`.
+ * @param {Write} write
+ * @param {string} first The revision of the first transaction, or 0.
+ */
+function tag({ key, revision }, first) {
+  const number = new DataView(new ArrayBuffer(8));
+  number.setBigInt64(0, BigInt(first));
+  const value = btoa(`quorate.change:${String.fromCharCode(...new Uint8Array(number.buffer))}`);
+  return { key, target: 'MOD', result: revision === '0' ? 'EQUAL' : 'GREATER', value };
+}
+
+/** @param {Write} write */
+function operation({ key, value }) {
+  return value === undefined ? { request_delete_range: { key } } : { request_put: { key, value } };
+}
+
+/** @param {Write[]} writes */
+function firstBatch(writes) {
   let bytes = 0;
-  for (const change of changes) {
-    const length = size(change.key) * 3 + size(change.value);
-    if (batch.length > 0 && (batch.length === BATCH || bytes + length > BATCH_BYTES_MAX)) {
-      yield batch;
-      batch = [];
-      bytes = 0;
-    }
-    batch.push(change);
-    bytes += length;
-  }
-  if (batch.length > 0) yield batch;
+  const end = writes.findIndex(({ key, value }) => (bytes += 3 * size(key) + size(value)) > BATCH_BYTES_MAX);
+  return end < 0 ? writes : writes.slice(0, Math.max(1, end));
 }

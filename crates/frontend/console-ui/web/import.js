@@ -2,14 +2,13 @@
 
 import * as api from './api.js';
 import { decode, encode, toBase64 } from './bytes.js';
-import { confirmChange } from './confirm.js';
 import { h } from './dom.js';
 import { Code } from './failure.js';
 import { plural } from './format.js';
 import { join, split } from './importparts.js';
-import { atomicityNote, leaseNote, rollback, undoable, valueDiff } from './rollback.js';
-import { preview, undoHint } from './transfer.js';
-import { button, field } from './ui.js';
+import { atomicityNote, leaseNote, undoable, undoOffer, valueDiff } from './rollback.js';
+import { preview } from './transfer.js';
+import { field } from './ui.js';
 
 /** The server's limit, checked here too so that the browser does not compress gigabytes in vain. */
 const FILE_BYTES_MAX = 16 << 20;
@@ -126,14 +125,6 @@ export function importing(file, prefix) {
     );
   }
 
-  /** @param {Change[]} changes */
-  function afterwards(changes) {
-    const prefixes = plan.undo_prefixes ?? [];
-    const first = String(BigInt(writer.before) + 1n);
-    const undo = () => confirmChange(rollback(prefixes, first, new Set(changes.map(({ key }) => key))));
-    return [undoHint(prefixes, writer.before), h('br', {}), button('Undo now…', undo, {})];
-  }
-
   return preview({
     title: `Import ${file.name}?`,
     prepare,
@@ -146,7 +137,7 @@ export function importing(file, prefix) {
       ...(plan.notes ?? []),
     ],
     apply: writer.apply,
-    afterwards,
+    afterwards: () => undoOffer(writer.revisions, plan.undo_prefixes ?? []),
   });
 }
 

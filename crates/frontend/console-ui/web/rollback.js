@@ -1,19 +1,24 @@
-// Returns a prefix to an earlier revision, by the same rules as `quoratectl rollback`.
+// Undoes a change, returns a prefix to an earlier revision, or deletes it. The server plans the writes, with the code of
+// `quoratectl rollback`.
 
 import * as api from './api.js';
-import { decode, size } from './bytes.js';
+import { decode, plain, size } from './bytes.js';
+import { confirmChange } from './confirm.js';
 import { h } from './dom.js';
-import { changeAll, changeAtomically, fitsOneTransaction } from './edit.js';
-import { bytes, count, plural } from './format.js';
+import { changeAll, changeAtomically } from './edit.js';
+import { Code } from './failure.js';
+import { count, plural } from './format.js';
 import { diffView } from './linediff.js';
-import { prefixNames, preview, undoHint } from './transfer.js';
+import { preview } from './transfer.js';
+import { button } from './ui.js';
 
-// Both versions of each key are in the memory of the browser.
-const KEYS_MAX = 10_000;
-const BYTES_MAX = 100_000_000;
 /** Number of changes whose values are shown, and the largest size of these values. */
 const DIFFS_MAX = 20;
 const DIFF_BYTES_MAX = 20_000;
+/** Number of versions that are read at once in the search for the last change. */
+const SEARCH_MAX = 1000;
+/** Number of characters of a list of revisions that is shown. */
+const LIST_MAX = 200;
 /** Number of prefixes that are offered for one key. */
 const LEVELS_MAX = 4;
 const OTHER_SOURCES = 'An export, a snapshot or a backup may still have the keys. See docs/undo.md#after-a-compaction';
@@ -23,6 +28,9 @@ const OTHER_SOURCES = 'An export, a snapshot or a backup may still have the keys
  * @typedef {{ type?: string, kv: KeyValue, prev_kv?: KeyValue }} KeyEvent
  * @typedef {{ changes?: { event: KeyEvent }[], cursor?: string, restricted?: boolean }} Part
  * @typedef {{ key: string, revision: string, kind: string, value?: string, detail?: unknown }} Change
+ * @typedef {{ writes?: { key: string, value?: string, mod_revision?: string, before?: string }[], atomic?: boolean,
+ *   unchanged?: string, leased?: string, leased_keys?: string[], changed_again?: string, changed_again_keys?: string[],
+ *   notes?: string[], message?: string }} Plan
  */
 
 /**
@@ -39,92 +47,180 @@ export function prefixesOf(open, key) {
 }
 
 /**
- * Returns the change that undoes a revision and all later ones.
- * @param {string[]} prefixes
- * @param {string | null} first The first revision to undo; `null` for the last one that changed the first prefix.
- * @param {Set<string>} [only] Leaves all other keys as they are.
+ * Returns the change that undoes one change, and keeps all later ones.
+ * @param {string | null} revisions Any revision of it, or a list as for `--change`. `null` is the last change of the prefix.
+ * @param {string[]} prefixes Where to undo it, if the user cannot read all of it.
  */
-export function rollback(prefixes, first, only) {
-  let target = '';
-  const writer = undoable(fitsOneTransaction);
-  let leased = 0;
-  let isRestricted = false;
-
-  /** @param {AbortSignal} signal */
-  async function compare(signal) {
-    target = String(BigInt(first ?? (await lastChange(prefixes[0], signal))) - 1n);
-    /** @type {Change[]} */
-    const changes = [];
-    let length = 0;
-    let cursor = '';
-    /** @param {Part} part */
-    const receive = (part) => {
-      for (const { event } of part.changes ?? []) {
-        if (only && !only.has(event.kv.key)) continue;
-        length += size(event.kv.value) + size(event.prev_kv?.value);
-        if (event.kv.lease || event.prev_kv?.lease) leased++;
-        else changes.push(reverse(event, changes.length < DIFFS_MAX));
-      }
-      if (changes.length > KEYS_MAX || length > BYTES_MAX) {
-        const limits = `${count(KEYS_MAX)} keys or ${bytes(BYTES_MAX)}`;
-        throw new Error(`More than ${limits} differ. Use "quoratectl rollback" with --to-revision ${target}.`);
-      }
-      cursor = part.cursor ?? '';
-      isRestricted ||= Boolean(part.restricted);
-    };
-    for (const prefix of prefixes) {
-      do {
-        await api.stream('console/diff', { prefix, from_revision: target, limit: KEYS_MAX, cursor }, signal, receive);
-      } while (cursor);
+export function undo(revisions, prefixes) {
+  return planned('Undo this change?', prefixes, 'Roll back', async (signal) => {
+    const change = revisions ?? (await lastChange(prefixes[0], signal));
+    const note = `This undoes only the change at revision ${change.slice(0, LIST_MAX)}, and keeps later changes.`;
+    try {
+      return withNote(await plan({ change }, signal), note);
+    } catch (failure) {
+      if (failure.code !== Code.permissionDenied || !prefixes.some(Boolean)) throw failure;
     }
-    return changes;
-  }
-
-  /** @param {Change[]} changes */
-  function notes(changes) {
-    const atomicity = atomicityNote(fitsOneTransaction(changes));
-    return [
-      changes.length > 0 && `These keys return to revision ${count(target)}. ${atomicity}`,
-      leaseNote(leased),
-      isRestricted && 'Only keys that you can read are included.',
-    ];
-  }
-
-  return preview({
-    title: `Roll back ${prefixNames(prefixes)}?`,
-    prepare: (/** @type {AbortSignal} */ signal) =>
-      compare(signal).catch((error) => {
-        throw error.isCompacted ? new Error(`Revision ${count(target)} has been compacted. ${OTHER_SOURCES}`) : error;
-      }),
-    action: (/** @type {Change[]} */ changes) => `Roll back ${plural(changes.length, 'key')}`,
-    isDangerous: true,
-    notes,
-    apply: writer.apply,
-    // The page of a single key has no "Compare revisions".
-    afterwards: () => !only?.has(prefixes[0]) && undoHint(prefixes, writer.before),
+    const parts = await Promise.all(prefixes.map((prefix) => plan({ change, prefix }, signal)));
+    const limit = `You may not have access to all of its keys, so only those under ${prefixNames(prefixes)} are included.`;
+    return withNote(parts.reduce(join), `${note} ${limit}`);
   });
 }
 
 /**
- * Returns a writer that applies previewed changes, and remembers the revision `before` them.
- * @param {(changes: Change[]) => boolean} isAtomic
+ * Returns the change that undoes all changes of a prefix after a revision.
+ * @param {string} prefix
+ * @param {bigint} revision
+ * @param {string} [last] The last revision to undo, if not the latest.
+ */
+export function rollback(prefix, revision, last) {
+  const target = revision > 1n ? revision : 1n;
+  const request = last ? { prefix, change: `${target + 1n}-${last}` } : { prefix, to_revision: String(target) };
+  const note = last
+    ? `This undoes the changes after revision ${count(target)} up to revision ${count(last)}, and keeps later changes.`
+    : `These keys return to revision ${count(target)}, which undoes every later change.`;
+  return planned(`Roll back ${prefixNames([prefix])}?`, [prefix], 'Roll back', async (signal) => {
+    if (last && BigInt(last) <= target) throw new Error('“To revision” must be later than “From revision”.');
+    return withNote(await plan(request, signal), note);
+  });
+}
+
+/**
+ * Returns the change that deletes all keys with a prefix.
+ * @param {string} prefix
+ */
+export function deletion(prefix) {
+  return planned('Delete all of these keys?', [prefix], 'Delete', (signal) => plan({ prefix, delete_all: true }, signal));
+}
+
+/**
+ * Returns the change that previews a plan of the server, and carries it out.
+ * @param {string} title
+ * @param {string[]} prefixes
+ * @param {'Roll back' | 'Delete'} verb
+ * @param {(signal: AbortSignal) => Promise<Plan>} load
+ */
+function planned(title, prefixes, verb, load) {
+  /** @type {Plan} */
+  let found = {};
+  // A deletion leaves out the keys that change in the meantime, and deletes the others.
+  const writer = undoable(() => verb !== 'Delete' && Boolean(found.atomic));
+  const kept = () => {
+    const number = Number(found.changed_again ?? 0);
+    const names = keyNames(found.changed_again_keys, number);
+    return number > 0 && h('strong', {}, `Not undone, because of later changes: ${plural(number, 'key')} (${names}). `);
+  };
+  return preview({
+    title,
+    async prepare(/** @type {AbortSignal} */ signal) {
+      found = await load(signal);
+      return (found.writes ?? []).map(({ key, value, mod_revision: revision = '0', before }, i) => {
+        const isKnown = verb !== 'Delete' && i < DIFFS_MAX && (revision === '0' || before !== undefined);
+        const kind = value === undefined ? 'deleted' : revision === '0' ? 'created' : 'changed';
+        return { key, value, revision, kind, detail: isKnown && valueDiff(before ?? '', value ?? '') };
+      });
+    },
+    action: (/** @type {Change[]} */ changes) => `${verb} ${plural(changes.length, 'key')}`,
+    isDangerous: true,
+    notes(/** @type {Change[]} */ changes) {
+      const leased = Number(found.leased ?? 0);
+      return [
+        found.message && `Its message: ${found.message}`,
+        ...(found.notes ?? []),
+        changes.length > 0 && (verb !== 'Delete' || !found.atomic) && atomicityNote(Boolean(found.atomic)),
+        kept(),
+        leased > 0 && `${leaseNote(leased)} (${keyNames(found.leased_keys, leased)})`,
+      ];
+    },
+    apply: writer.apply,
+    afterwards: () => [kept(), undoOffer(writer.revisions, prefixes)],
+  });
+}
+
+/**
+ * @param {object} request
+ * @param {AbortSignal} signal
+ * @returns {Promise<Plan>}
+ */
+function plan(request, signal) {
+  return api.read('console/preview-rollback', request, signal).catch((failure) => {
+    if (failure.code === Code.outOfRange) throw new Error(`Not possible: ${failure.message}. ${OTHER_SOURCES}`);
+    throw failure.code === Code.invalidArgument ? new Error(`Not possible: ${failure.message}.`) : failure;
+  });
+}
+
+/** @type {(found: Plan, note: string) => Plan} */
+const withNote = (found, note) => ({ ...found, notes: [note, ...(found.notes ?? [])] });
+
+/**
+ * Returns the plan for the keys of two prefixes.
+ * @param {Plan} one
+ * @param {Plan} other
+ * @returns {Plan}
+ */
+function join(one, other) {
+  return {
+    ...one,
+    atomic: false,
+    writes: [...(one.writes ?? []), ...(other.writes ?? [])],
+    leased: String(Number(one.leased ?? 0) + Number(other.leased ?? 0)),
+    leased_keys: [...(one.leased_keys ?? []), ...(other.leased_keys ?? [])],
+    changed_again: String(Number(one.changed_again ?? 0) + Number(other.changed_again ?? 0)),
+    changed_again_keys: [...(one.changed_again_keys ?? []), ...(other.changed_again_keys ?? [])],
+  };
+}
+
+/**
+ * @param {string[] | undefined} keys The first of them.
+ * @param {number} total
+ */
+function keyNames(keys = [], total = 0) {
+  return [...keys.map((key) => plain(key, 80)), ...(total > keys.length ? ['…'] : [])].join(', ');
+}
+
+/** @param {string[]} prefixes */
+function prefixNames(prefixes) {
+  return prefixes.map((prefix) => plain(prefix, 60) || 'these keys').join(', ');
+}
+
+/**
+ * Returns a writer that applies previewed changes, and remembers their `revisions`.
+ * @param {() => boolean} isAtomic
  */
 export function undoable(isAtomic) {
-  const writer = {
-    before: '',
+  /** @type {string[]} */
+  const revisions = [];
+  return {
+    revisions,
     /**
      * @param {Change[]} changes
      * @param {(done: number, skipped: number) => void} progress
      */
     async apply(changes, progress) {
-      const { header } = await api.read('kv/range', { key: changes[0].key, count_only: true }, undefined);
-      writer.before = header.revision;
-      if (!isAtomic(changes)) await changeAll(changes, progress);
-      else if (await changeAtomically(changes)) progress(changes.length, 0);
-      else throw new Error('another client changed one of these keys after the preview, so nothing was changed');
+      if (!isAtomic()) return changeAll(changes, progress, revisions);
+      const revision = await changeAtomically(changes);
+      if (!revision) throw new Error('another client changed one of these keys after the preview, so nothing was changed');
+      revisions.push(revision);
+      progress(changes.length, 0);
     },
   };
-  return writer;
+}
+
+/**
+ * Returns the button and the command that undo the revisions of a change.
+ * @param {string[]} revisions In order.
+ * @param {string[]} prefixes
+ */
+export function undoOffer(revisions, prefixes) {
+  if (revisions.length === 0) return null;
+  const follows = (/** @type {number} */ i) => i > 0 && i < revisions.length && BigInt(revisions[i - 1]) + 1n === BigInt(revisions[i]);
+  const parts = revisions.map((revision, i) => (follows(i) ? (follows(i + 1) ? '' : `-${revision}`) : `,${revision}`));
+  const list = parts.join('').slice(1);
+  return [
+    'To undo this later, run ',
+    h('code', { class: 'key' }, `quoratectl rollback --change ${list}`),
+    h('br', {}),
+    button('Undo now…', () => confirmChange(undo(list, prefixes)), {}),
+  ];
 }
 
 /** @param {boolean} isAtomic */
@@ -140,7 +236,7 @@ export function leaseNote(leased) {
 }
 
 /**
- * Returns the revision of the last change that a rollback does not skip.
+ * Returns the revision of the last write that changed a value, and that a rollback does not skip.
  * @param {string} prefix
  * @param {AbortSignal} signal
  * @returns {Promise<string>}
@@ -151,32 +247,19 @@ async function lastChange(prefix, signal) {
   let limit = 1;
   /** @param {Part} part */
   const receive = (part) => {
-    const found = part.changes?.find(({ event }) => !event.kv.lease && !event.prev_kv?.lease);
+    const found = part.changes?.find(({ event: { type, kv, prev_kv: old } }) => {
+      const isRepeated = type !== 'DELETE' && old && old.value === kv.value;
+      return !kv.lease && !old?.lease && !isRepeated;
+    });
     revision ||= found?.event.kv.mod_revision ?? '';
     cursor = part.cursor ?? '';
   };
   do {
-    await api.stream('console/history', { key: prefix, prefix: true, limit, cursor, keys_only: true }, signal, receive);
-    limit = Math.min(10 * limit, KEYS_MAX);
+    await api.stream('console/history', { key: prefix, prefix: true, limit, cursor }, signal, receive);
+    limit = Math.min(10 * limit, SEARCH_MAX);
   } while (!revision && cursor);
   if (!revision) throw new Error(`The history has no changes under this prefix that can be undone. ${OTHER_SOURCES}`);
   return revision;
-}
-
-/**
- * Returns the change that reverses a difference.
- * @param {KeyEvent} event
- * @param {boolean} showsValues
- * @returns {Change}
- */
-function reverse({ type, kv, prev_kv: old }, showsValues) {
-  return {
-    key: kv.key,
-    revision: kv.mod_revision ?? '0',
-    kind: type === 'DELETE' ? 'created' : old ? 'changed' : 'deleted',
-    value: old ? (old.value ?? '') : undefined,
-    detail: showsValues && valueDiff(kv.value ?? '', old?.value ?? ''),
-  };
 }
 
 /**

@@ -1,9 +1,8 @@
-// Export and deletion of many keys, and the preview of any change of many keys.
+// Export of many keys, and the preview of any change of many keys.
 
 import * as api from './api.js';
-import { fromBase64, plain, prefixRange, size, toBase64 } from './bytes.js';
+import { fromBase64, prefixRange, size, toBase64 } from './bytes.js';
 import { h } from './dom.js';
-import { changeAll } from './edit.js';
 import { bytes, count, plural } from './format.js';
 import { announce, badge, bytesText, download, fileName } from './ui.js';
 
@@ -12,7 +11,6 @@ const PART_KEYS_MAX = 500;
 const PART_BYTES = 4_000_000;
 // All of it is in the memory of the browser.
 const EXPORT_BYTES_MAX = 500_000_000;
-const DELETE_KEYS_MAX = 100_000;
 const SHOWN = 200;
 
 /** Calls `receive(kvs)` for all keys with the prefix, at one revision. */
@@ -67,49 +65,14 @@ export async function exportKeys(prefix) {
   announce(`Exported ${plural(keys, 'key')} at revision ${count(at)}.${skipped}`);
 }
 
-/** Returns the sentence that tells how to undo a change of many keys, which can span several revisions. */
-export function undoHint(prefixes, revision) {
-  if (prefixes.includes('')) return `To undo this and all later changes, run "quoratectl rollback --all --to-revision ${revision}".`;
-  return `To undo this, open "Compare revisions" for ${prefixNames(prefixes)}, and roll back to revision ${revision}.`;
-}
-
-export function prefixNames(prefixes) {
-  return prefixes.map((prefix) => plain(prefix, 60) || 'these keys').join(', ');
-}
-
-/** Returns the change that deletes all keys with a prefix. */
-export function deletion(prefix) {
-  let before;
-  return preview({
-    title: 'Delete all of these keys?',
-    prepare: async (signal) => {
-      const changes = [];
-      await eachPart(prefix, { keys_only: true }, signal, (kvs, total, revision) => {
-        before ??= revision;
-        if (total > DELETE_KEYS_MAX) {
-          throw new Error(
-            `This prefix has ${count(total)} keys. Choose a prefix with at most ${count(DELETE_KEYS_MAX)}, or use ` +
-              '"quoratectl del --prefix".',
-          );
-        }
-        changes.push(...kvs.map((kv) => ({ key: kv.key, revision: kv.mod_revision, kind: 'deleted' })));
-      });
-      return changes;
-    },
-    action: (changes) => `Delete ${plural(changes.length, 'key')}`,
-    isDangerous: true,
-    afterwards: () => undoHint([prefix], before),
-  });
-}
-
 /**
- * Returns the argument of `confirmChange` for a change of many keys, which `prepare` lists. Optionally, `notes` returns
- * sentences for the preview, `afterwards` one for the result, and `apply` replaces `changeAll`. `controls(refresh)`
+ * Returns the argument of `confirmChange` for a change of many keys, which `prepare` lists and `apply` writes. Optionally, `notes` returns
+ * sentences for the preview, `afterwards` one for the result. `controls(refresh)`
  * returns fields that the preview depends on.
  * @param {any} options
  * @returns {import('./confirm.js').Change}
  */
-export function preview({ action, notes, apply = changeAll, afterwards, ...rest }) {
+export function preview({ action, notes, apply, afterwards, ...rest }) {
   return {
     ...rest,
     done: 'changed',

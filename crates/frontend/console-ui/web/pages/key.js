@@ -17,6 +17,7 @@ import * as session from '../session.js';
 import { countdown, leaseLink } from '../ttl.js';
 import { announce, button, bytesText, copy, empty, failureView, iconButton, loaded, tabs } from '../ui.js';
 import { formatName, isPlainText, valueButtons, valueView } from '../value.js';
+import { versionActions } from '../versions.js';
 import { watch } from '../watch.js';
 import { watcherList } from '../watchers.js';
 
@@ -256,8 +257,7 @@ export function keyPanel(key, onChanged) {
       { key },
       {
         nothing: ['No history', 'The history of this key is empty or has been compacted.'],
-        actions: (_, old) =>
-          session.state.isEditing && old !== undefined && button('Restore this version', () => confirmChange(restoration(key, old, value.data.kv), onChanged)),
+        actions: ({ event }, old) => versionActions(event.kv, old, value.data.kv, onChanged),
       },
     );
     const newer = isHistoryOld && h('p', { class: 'notice warning' }, 'The key has changed again. ', button('Show the newer changes', reload));
@@ -310,20 +310,6 @@ function removal({ key, mod_revision: revision }) {
     async run() {
       if (!(await edit.remove(key, revision))) throw new Error('the key has changed in the meantime. Look at the new value first');
       return 'Deleted';
-    },
-  };
-}
-
-function restoration(key, old, kv) {
-  return {
-    title: 'Restore this version?',
-    action: 'Restore',
-    done: 'restored',
-    effect: () => ({ lines: [h('span', { class: 'mono key' }, bytesText(key, 500))] }),
-    async run() {
-      const revision = await edit.put(key, old, kv?.mod_revision);
-      if (!revision) throw new Error('the key has changed in the meantime');
-      return `Restored as revision ${count(revision)}`;
     },
   };
 }

@@ -9,10 +9,10 @@ import * as edit from '../edit.js';
 import { bytes, count, plural } from '../format.js';
 import { importing } from '../import.js';
 import { jsonError } from '../jsoncheck.js';
-import { prefixesOf, rollback } from '../rollback.js';
+import { deletion, prefixesOf, rollback, undo } from '../rollback.js';
 import * as session from '../session.js';
 import { spaceList } from '../space.js';
-import { deletion, exportKeys } from '../transfer.js';
+import { exportKeys } from '../transfer.js';
 import { badge, button, bytesText, empty, field, keyLink, tabs } from '../ui.js';
 import { watch } from '../watch.js';
 
@@ -63,9 +63,12 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   }
 
   function rollbackButtons({ event: { kv } }) {
-    const choice = (chosen) => button(`${plain(chosen, 60)}…`, () => show(rollback([chosen], kv.mod_revision)));
+    const choice = (chosen) => button(`${plain(chosen, 60)}…`, () => show(rollback(chosen, BigInt(kv.mod_revision) - 1n)));
     const choices = prefixesOf(prefix, kv.key).map(choice);
-    return choices.length > 0 && h('div', { class: 'actions' }, 'Undo this and all later changes under', choices);
+    return [
+      h('div', { class: 'actions' }, button('Undo only this change…', () => show(undo(kv.mod_revision, [prefix])))),
+      choices.length > 0 && h('div', { class: 'actions' }, 'Undo this and all later changes under', choices),
+    ];
   }
 
   function spaceTab() {
@@ -74,7 +77,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   }
 
   function deletedTab() {
-    deleted ??= deletedList(prefix, (name, first, keys) => show(rollback([name], first, keys)));
+    deleted ??= deletedList(prefix, (name, revision) => show(undo(revision, [name])));
     return deleted.view();
   }
 
@@ -88,14 +91,14 @@ export function prefixPanel(prefix, { revision, onChanged }) {
         { prefix, from_revision: chosen[0], to_revision: chosen[1] },
         {
           showsKeys: true,
-          revisions: () => chosen,
+          compared: chosen,
           nothing: ['No differences', 'These keys are the same at both revisions.'],
         },
       );
       redraw();
     };
     const rollBack = (event) => {
-      if (event.currentTarget.form.reportValidity()) show(rollback([prefix], String(BigInt(from) + 1n)));
+      if (event.currentTarget.form.reportValidity()) show(rollback(prefix, BigInt(from), to));
     };
     const input = (value, set, props) =>
       h('input', {
@@ -167,7 +170,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
         'div',
         { class: 'actions' },
         button('Export', () => exportKeys(prefix)),
-        prefix && button('Undo last change…', () => show(rollback([prefix], null))),
+        prefix && button('Undo last change…', () => show(undo(null, [prefix]))),
         session.state.isEditing && [
           button('New key', () => show(newKey(prefix))),
           h(

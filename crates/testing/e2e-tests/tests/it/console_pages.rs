@@ -12,6 +12,7 @@ mod logins;
 mod outcomes;
 mod screenshots;
 mod services;
+mod undo;
 
 pub use local::LocalConsole;
 

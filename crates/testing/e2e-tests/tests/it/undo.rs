@@ -103,7 +103,8 @@ async fn small_prefix(it: &Fixture) {
     it.check("del --prefix app/", 0, "3");
 
     let list = it.check("rollback app/", 0, "0        0        2  \"app/a\"");
-    let rollback = suggestion(&list);
+    it.check(&format!("{} --dry-run", suggestion(&list)), 0, "2 to create");
+    let rollback = "rollback app/ --to-revision=4";
     let unconfirmed = it.check(rollback, 1, "not confirmed");
     it.check(
         &format!("{rollback} --yes --dry-run"),
@@ -144,10 +145,9 @@ async fn large_prefix(it: &Fixture) {
     it.check("rollback  --to-revision=1 --yes", 128, "not empty");
     it.check(
         "import plain.yaml --prefix=app/ --max-txn-ops=300",
-        1,
-        "Nothing was changed",
+        0,
+        "not atomic",
     );
-    it.check("import plain.yaml --prefix=app/", 0, "not atomic");
     let mut expected = it.keys().await;
     it.check("export app/ -o app.json --max-recv-bytes=100000", 0, "301 keys");
     it.check("del --prefix app/", 0, "301");
@@ -222,6 +222,63 @@ async fn the_same_commands_work_with_etcd() {
     small_prefix(&it).await;
     large_prefix(&it).await;
     it.check("rollback app/ --to-time=1m", 1, "use --to-revision");
+}
+
+/// Fault: the undo of a large import leaves a part of it, deletes the keys of others, or depends on the member.
+#[needs(etcd)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_import_is_one_change_beside_etcd() {
+    let mut cluster = Setup::default().flag("--max-txn-ops=64").prepare(3);
+    cluster.members[0].set_binary(&etcd_binary());
+    cluster.start_all();
+    cluster.wait_ready().await;
+    let mut it = Fixture::new(cluster);
+    let file: String = (0..200).map(|n| format!("{n:03}: new\n")).collect();
+    std::fs::write(it.cluster.dir().join("f.yaml"), file).unwrap();
+    it.check("put app/000 old", 0, "");
+    let old = it.keys().await;
+    // The fixture's commands go to etcd.
+    let import = "import f.yaml --prefix=app/ --message=v7";
+    let done = it.check(import, 0, "--change 3-6\n");
+    it.check("rollback --change=4 --dry-run", 0, "so only 4 is undone");
+    it.check(&format!("{} --yes", suggestion(&done)), 0, "Changed 200 of 200");
+    assert_eq!(it.keys().await, old);
+
+    it.check(import, 0, "--change 11-14\n");
+    it.check("put app/001 theirs", 0, "");
+    it.check("put app/other theirs", 0, "");
+    it.cluster.members[1].kill();
+    it.cluster.members[1].start();
+    it.cluster.wait_ready().await;
+    let ctl = quoratectl(&[it.cluster.members[1].endpoint()]);
+    let list = ctl.ok(&["rollback", "app/", "--limit=3"]);
+    let row = list.lines().nth(3).unwrap();
+    assert!(
+        row.contains(" 11 ") && row.contains(" 199 ") && row.ends_with("-: \"v7\""),
+        "{list}"
+    );
+    assert!(
+        ctl.ok(&["history", "--users", "app/199"])
+            .contains("client: \"v7\"")
+    );
+    let (is_done, output) = ctl.run(&["rollback", "--change=13", "--yes"], "");
+    assert!(
+        !is_done && output.contains("keep \"app/001\" (changed again)"),
+        "{output}"
+    );
+    let left = "app/000\nold\napp/001\ntheirs\napp/other\ntheirs\n";
+    assert_eq!(ctl.ok(&["get", "--prefix", "app/"]), left);
+
+    ctl.ok(&["del", "--prefix", "--batch=1", "app/"]);
+    let list = ctl.ok(&["rollback", "app/", "--limit=1"]);
+    let first = list.split_once("--change ").unwrap().1.split('-').next().unwrap();
+    ctl.ok(&["rollback", "--change", first, "--yes"]);
+    assert_eq!(ctl.ok(&["get", "--prefix", "app/"]), left);
+    it.cluster.assert_same_hash().await;
+
+    ctl.ok(&["compaction", "12"]);
+    let (is_done, output) = ctl.run(&["rollback", "--change=14", "--yes"], "");
+    assert!(!is_done && output.contains("began at revision 11"), "{output}");
 }
 
 /// Fault: a time selects the wrong side of a change, or one from before the history is taken for its beginning.
@@ -325,14 +382,14 @@ async fn the_console_rolls_back_restores_and_imports() {
         tab.click(".change .revision", "5").await;
         tab.click("button", "app/…").await;
         tab.click("dialog button", "Roll back 2 keys").await;
-        tab.wait_for_text("roll back to revision 8").await;
+        tab.wait_for_text("rollback --change 9").await;
         assert_eq!(it.keys().await, good);
         tab.click("dialog button", "Close").await;
         tab.click("button", "Compare revisions").await;
         tab.fill(".inline-form input[required]", "8").await;
         tab.click("button", "Roll back…").await;
         tab.click("dialog button", "Roll back 2 keys").await;
-        tab.wait_for_text("roll back to revision 9").await;
+        tab.wait_for_text("rollback --change 10").await;
         assert_eq!(it.ctl.ok(&["get", "--prefix", "app/"]), "app/a\ntheirs\n");
         tab.click("dialog button", "Close").await;
 
@@ -353,6 +410,7 @@ async fn the_console_rolls_back_restores_and_imports() {
         tab.click("button", "History").await;
         tab.click(".change .revision", "2").await;
         tab.click("button", "Restore this version").await;
+        tab.click("dialog button", "Restore").await;
         tab.wait_for_text("Restored as revision").await;
         assert_eq!(it.keys().await, good);
         if has_service {

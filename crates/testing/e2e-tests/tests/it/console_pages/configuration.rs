@@ -59,7 +59,7 @@ async fn files_are_previewed_imported_and_undone() {
     tab.wait_for_text("All keys change in one transaction").await;
     wait_for_all(&mut tab, "dialog :is(del, ins)", &["slow", "fast", "010"]).await;
     tab.click("dialog button", "Write 2 keys").await;
-    tab.wait_for_text("roll back to revision 3").await;
+    tab.wait_for_text("quoratectl rollback --change 4").await;
     let imported = ["app/lock=held", "app/mode=fast", "app/size=010"];
     assert_eq!(contents(&mut client, "app/").await, imported);
     client.put("app/other", "stays", None).await.unwrap();
