@@ -2,20 +2,9 @@
 
 /// Decodes UTF-8, or the UTF-16 that PowerShell writes. Removes a byte order mark and surrounding white space.
 pub(super) fn value(bytes: &[u8]) -> Result<String, String> {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = bytes.as_chunks();
-        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
-    };
-    let text = match bytes {
-        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
-        _ => String::from_utf8(bytes.to_vec()).ok(),
-    };
-    // A shell would drop zero bytes.
-    let text = text.filter(|text| !text.contains('\0'));
-    let text = text.ok_or("the value is not text; save it as UTF-8")?;
-    Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
+    let mut text = Vec::new();
+    document::decode(&mut &*bytes, &mut text).map_err(|_| "the value is not text; save it as UTF-8")?;
+    Ok(String::from_utf8_lossy(&text).trim().to_owned())
 }
 
 /// Returns the first line, which is all that `quoratectl user add` stores.

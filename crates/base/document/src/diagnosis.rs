@@ -2,10 +2,9 @@
 
 use crate::format::{ASSIGNMENT_ADVICE, Format, is_assignment, is_word};
 use crate::lines::beginnings;
+use crate::slips::{self, CONFLICT, FULL_WIDTH, has_full_width_separator, is_conflict_marker};
 use std::io::{BufRead, Error, ErrorKind};
 
-pub const CONFLICT: &str = "this is a git conflict marker; resolve the conflict first";
-pub(crate) const FULL_WIDTH: &str = "the full-width ： or ＝ must be an ASCII : or =";
 pub(crate) const NO_SPACE: &str =
     "the colon after a name needs a space behind it; quote the text if it is a value";
 
@@ -14,17 +13,8 @@ pub fn syntax_error(message: impl Into<String>) -> Error {
     Error::new(ErrorKind::InvalidData, message.into())
 }
 
-pub fn at_line(number: u64, message: impl std::fmt::Display) -> Error {
+pub(crate) fn at_line(number: u64, message: impl std::fmt::Display) -> Error {
     Error::other(format!("line {number}: {message}"))
-}
-
-pub fn is_conflict_marker(line: &str) -> bool {
-    ["<<<<<<<", ">>>>>>>", "|||||||"].contains(&line.split(' ').next().unwrap_or_default())
-}
-
-pub(crate) fn has_full_width_separator(line: &str) -> bool {
-    line.split_once(['：', '＝'])
-        .is_some_and(|(name, _)| is_word(name.trim().trim_matches('"')))
 }
 
 /// Returns whether a line reads `name:value`, and is no URL.
@@ -59,7 +49,11 @@ pub fn explain(text: &mut dyn BufRead, format: Format, number: u64, error: &Erro
 fn punctuation_slip(line: &str) -> Option<&'static str> {
     let outside_quotes: String = line.split('"').step_by(2).collect();
     let outside_quotes = outside_quotes.split(['/', '#']).next()?;
-    if outside_quotes.contains(['：', '＝']) {
+    if let Some(slip) = slips::in_line(line) {
+        Some(slip)
+    } else if outside_quotes.contains(slips::is_odd_space) {
+        Some(slips::ODD_SPACE)
+    } else if outside_quotes.contains(['：', '＝']) {
         Some(FULL_WIDTH)
     } else if outside_quotes.contains(['“', '”', '，']) {
         Some("typographic quotes and full-width commas must be an ASCII \" or ,")
@@ -79,6 +73,9 @@ fn yaml_slip((before, previous): (u64, &str), (at, line): (u64, &str)) -> Option
         }
         _ => None,
     };
+    if let Some(cause) = slips::in_invalid_yaml(line) {
+        return Some(at_line(at, cause));
+    }
     // The parser takes such a line for the start of a long text, and stumbles over the next one.
     if let Some(cause) = name_slip(previous).filter(|_| indentation(previous) <= indentation(line)) {
         return Some(at_line(before, cause));
@@ -95,9 +92,6 @@ fn yaml_slip((before, previous): (u64, &str), (at, line): (u64, &str)) -> Option
         .split_once(": ")
         .map_or(entry.trim_start_matches("- "), |(_, value)| value.trim_start());
     let cause = match value.chars().next() {
-        _ if line[..indentation(line)].contains(|c| c != ' ') => {
-            "YAML must be indented with spaces, not with tabs".to_owned()
-        }
         _ if name_slip(line).is_some() => name_slip(line)?.to_owned(),
         Some('"') if value.contains('\\') => {
             "in double quotes, a backslash starts an escape; use single quotes".to_owned()

@@ -36,7 +36,7 @@ impl Format {
     }
 }
 
-pub const ASSIGNMENT_ADVICE: &str = "this looks like lines of name=value. Say which kind with --format env, --format properties or --format toml";
+pub(crate) const ASSIGNMENT_ADVICE: &str = "this looks like lines of name=value. Say which kind with --format env, --format properties or --format toml";
 
 pub fn is_word(text: &str) -> bool {
     !text.is_empty()

@@ -3,7 +3,7 @@
 //!
 //! Comments and trailing commas are allowed everywhere, as in the configuration files of .NET and VS Code.
 
-use crate::diagnosis::syntax_error;
+use crate::diagnosis::{quote, syntax_error};
 use crate::lines::utf8;
 use crate::options::{Options, check_depth};
 use crate::path::Path;
@@ -29,7 +29,6 @@ pub fn read_with<S: Sink + ?Sized>(
         input,
         options: sink.state().options,
         line: 1,
-        has_comments: false,
     };
     let result = read(&mut reader, sink).and_then(|()| match reader.peek()? {
         Some(_) => Err(Error::other("there is more text after the JSON object")),
@@ -39,11 +38,18 @@ pub fn read_with<S: Sink + ?Sized>(
     result
 }
 
+/// An object in a list of keys.
+pub struct Record {
+    /// Its fields. Nested ones are empty lists, because their trees would take many times the memory of their text.
+    pub fields: Value,
+    /// The field `value` as it is written, unless it is a string or null.
+    pub literal: Option<String>,
+}
+
 pub struct Reader<'a> {
     input: &'a mut dyn BufRead,
     options: Options,
     pub line: u64,
-    pub has_comments: bool,
 }
 
 impl Reader<'_> {
@@ -75,21 +81,34 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns an object without its nested values, whose trees would take many times the memory of their text.
-    pub fn record(&mut self) -> Result<Value> {
+    /// Returns an entry of a list of keys.
+    pub fn record(&mut self) -> Result<Record> {
         let mut fields = serde_json::Map::new();
+        let mut literal = None;
         self.items(*b"{}", &mut |reader| {
             let name = reader.name()?;
+            let is_value = name.eq_ignore_ascii_case("value");
             let value = match reader.peek()? {
+                Some(b'"' | b'n') => reader.value()?.0,
+                _ if is_value => reader
+                    .text()
+                    .map(|text| literal = Some(text))
+                    .map(|()| Value::Array(Vec::new()))?,
                 Some(b'{' | b'[') => reader.text().map(|_| Value::Array(Vec::new()))?,
                 _ => reader.value()?.0,
             };
-            if fields.len() < RECORD_FIELDS_MAX {
-                fields.insert(name, value);
+            if fields.len() < RECORD_FIELDS_MAX && fields.insert(name.clone(), value).is_some() {
+                return Err(Error::other(format!(
+                    "the name {} occurs twice",
+                    quote(name.as_bytes())
+                )));
             }
             Ok(())
         })?;
-        Ok(fields.into())
+        Ok(Record {
+            fields: fields.into(),
+            literal,
+        })
     }
 
     /// Reads an object or an array, and calls `item` for each of its items.
@@ -217,7 +236,6 @@ impl Reader<'_> {
 
     /// Skips a comment, and returns the number of line breaks in it.
     fn comment(&mut self) -> Result<usize> {
-        self.has_comments = true;
         let mut next = || {
             self.input.consume(1);
             Result::Ok(self.input.fill_buf()?.first().copied())

@@ -1,10 +1,12 @@
 //! The readers of configuration files, which `quoratectl import`, the console and the Rust client's `config` share.
 //!
 //! A reader passes the leaves of a document to a sink as it finds them. It fails only if the file is invalid or too large,
-//! and reports what merely looks wrong as a warning. No error or warning contains a value, which may be a password. All
+//! and reports what merely looks wrong as a warning. An import refuses the ambiguous ones, and the client logs them. No error or warning contains a value, which may be a password. All
 //! items are internal.
 
 mod bugs;
+#[cfg(feature = "decode")]
+mod decode;
 mod diagnosis;
 mod env;
 mod format;
@@ -16,6 +18,7 @@ mod path;
 mod properties;
 mod read;
 mod sink;
+mod slips;
 mod toml;
 mod toml_events;
 #[doc(hidden)]
@@ -24,14 +27,18 @@ mod yaml_aliases;
 mod yaml_directives;
 mod yaml_events;
 
+#[cfg(feature = "decode")]
+#[doc(hidden)]
+pub use decode::decode;
 #[doc(hidden)]
 pub use {
     bugs::FileBug,
-    diagnosis::{CONFLICT, at_line, explain, is_conflict_marker, syntax_error},
-    format::{ASSIGNMENT_ADVICE, Format, is_assignment, is_section, is_word},
+    diagnosis::{explain, syntax_error},
+    format::{Format, is_assignment, is_section, is_word},
     lines::{beginnings, first_line},
     options::{Layout, Options},
     path::{Path, Step},
     read::{read, start},
     sink::{Concern, Leaf, Sink, State, Warning},
+    slips::{check_conflicts, find_slip},
 };

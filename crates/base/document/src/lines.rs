@@ -3,7 +3,7 @@
 use crate::options::Options;
 use std::io::{BufRead, Error, Result};
 
-pub(crate) const NOT_UTF8: &str = "the text is not UTF-8; save it as UTF-8";
+pub(crate) const NOT_UTF8: &str = "the text is not UTF-8; save the file as UTF-8";
 const BEGINNING_BYTES: usize = 1024;
 
 /// Lines without their ends, which are LF, CRLF or CR.
@@ -69,7 +69,7 @@ pub fn beginnings(input: &mut dyn BufRead) -> impl Iterator<Item = (u64, String)
         });
         exists
             .ok()?
-            .then(|| String::from_utf8_lossy(&line).trim_end().to_owned())
+            .then(|| String::from_utf8_lossy(&line).trim_ascii_end().to_owned())
     }))
 }
 

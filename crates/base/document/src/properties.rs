@@ -1,70 +1,96 @@
 //! Reads Java's properties, by the rules of `java.util.Properties.load`. The crate java-properties rejects surrogate pairs.
 //!
-//! Any text is valid there, so lines that suggest another kind of file get a warning.
+//! Any text is valid there, so a line that its author can hardly have meant as an entry is ambiguous.
 
-use crate::diagnosis::{CONFLICT, FULL_WIDTH, has_full_width_separator, is_conflict_marker};
 use crate::format::Format;
-use crate::lines::{Lines, NOT_UTF8};
+use crate::lines::{Lines, utf8};
 use crate::path::Path;
 use crate::sink::{Concern, Leaf, Sink, State};
+use crate::slips::{self, CONFLICT, FULL_WIDTH, has_full_width_separator, is_conflict_marker};
 use std::io::{BufRead, Error, Result};
 
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
-const OTHER_FORMAT: &str = "expected name=value, but this looks like another kind of file";
-const NO_COMMENT: &str = "this is read as an entry, because only # and ! start a comment in properties";
+const OTHER_FORMAT: &str = "expected name=value. Begin a comment with #, or choose another --format";
+const NO_COMMENT: &str = "only # and ! start a comment in properties. Use #, or put a backslash before a name that begins \
+    like this";
+const PROFILE: &str = "this begins one of Spring's documents, but a #--- next to a comment does not separate them. Put an \
+    empty line before and after it";
 
 pub(crate) fn read(input: &mut dyn BufRead, sink: &mut dyn Sink) -> Result<()> {
     let options = sink.state().options;
     let mut lines = Lines::new(input, options);
-    let (mut has_entries, mut starts_document, mut was_heading) = (false, false, false);
-    // The entries with `=` or `:`, less those without, and the line of the first of those.
-    let (mut balance, mut first_bare) = (0i64, None);
+    let mut separators = Separators::default();
+    let mut has_entries = false;
+    let mut was_heading = false;
     while let Some(line) = lines.line()? {
         let state = sink.state();
         state.line = lines.number;
-        // Spring separates the documents for its profiles in this way.
-        starts_document |= has_entries && matches!(line.trim_ascii_end(), b"#---" | b"!---");
+        separators.add(&line);
         // A backslash with nothing to continue does not turn a comment on the next line into an entry.
         if matches!(line.trim_ascii_start(), [] | [b'\\'] | [b'#' | b'!', ..]) {
             continue;
         }
-        state.documents += u32::from(std::mem::take(&mut starts_document));
+        let found = std::mem::take(&mut separators);
+        state.documents += u32::from(has_entries && found.is_separated);
+        let follows_banner = has_entries && found.has_dashes && !found.is_separated;
         has_entries = true;
         let is_indented = line[0].is_ascii_whitespace();
-        let line = decode(join(line, &mut lines, state)?, state)?;
-        let (name, separator, value) = split(&line);
+        let line = utf8(join(line, &mut lines, state)?)?;
         if is_conflict_marker(&line) {
             return Err(Error::other(CONFLICT));
         }
-        if has_full_width_separator(&line) {
-            state.warn(Concern::Entries, FULL_WIDTH);
-        }
-        if [";", "//", "/*"].iter().any(|start| name.starts_with(start)) && !name.starts_with("/**") {
-            state.warn(Concern::Value, NO_COMMENT);
-        }
-        let is_markup = name.starts_with(['<', '{', '[', '"'])
-            || ["", "-", "export"].contains(&name) && separator.is_none();
-        if is_markup || name.is_empty() || (was_heading && is_indented) {
-            state.warn(Concern::Format, OTHER_FORMAT);
+        let (name, separator, value) = split(&line);
+        if let Some(slip) = slips::in_line(&line).or_else(|| ambiguity(&line, name, separator)) {
+            state.warn(Concern::Ambiguity, slip);
+        } else if was_heading && is_indented {
+            state.warn(Concern::Ambiguity, OTHER_FORMAT);
+        } else if follows_banner && name.starts_with("spring.config.activate.") {
+            state.warn(Concern::Ambiguity, PROFILE);
         }
         was_heading = !is_indented && separator == Some(':') && value.is_empty();
-        balance += if separator.is_some() { 1 } else { -1 };
-        first_bare = first_bare.or(separator.is_none().then_some(state.line));
         if options.wants_document(state.documents, Format::Properties)? {
             let path = Path::default().entry(unescape(name)?, Leaf::Untyped)?;
             sink.leaf(&path, unescape(value)?.as_bytes(), Leaf::Untyped)?;
         }
     }
-    let state = sink.state();
-    let has_warned = state
-        .warnings
-        .iter()
-        .any(|warning| warning.concern != Concern::Value);
-    if let Some(line) = first_bare.filter(|_| balance <= 0 && !has_warned) {
-        state.line = line;
-        state.warn(Concern::Format, OTHER_FORMAT);
-    }
     Ok(())
+}
+
+/// Finds the `#---` with which Spring separates the documents for its profiles, in the lines up to the next entry. It
+/// counts only if the lines before and after it are not comments with the same character.
+#[derive(Default)]
+struct Separators {
+    /// The first character of the previous line.
+    previous: Option<u8>,
+    /// Whether the previous line is a separator, unless a comment follows.
+    is_pending: bool,
+    is_separated: bool,
+    has_dashes: bool,
+}
+
+impl Separators {
+    fn add(&mut self, line: &[u8]) {
+        let first = line.trim_ascii_start().first().copied();
+        let is_dashes = matches!(line.trim_ascii_end(), b"#---" | b"!---");
+        self.is_separated |= self.is_pending && first != self.previous;
+        self.is_pending = is_dashes && first != self.previous;
+        self.has_dashes |= is_dashes;
+        self.previous = first;
+    }
+}
+
+fn ambiguity(line: &str, name: &str, separator: Option<char>) -> Option<&'static str> {
+    // With a separator, `/**` is a pattern of URLs, and `[0]` is an index.
+    let is_bare = separator.is_none();
+    let is_json = name.trim_start_matches('[').starts_with("{\"");
+    let is_markup = is_bare && (name.starts_with(['<', '{', '[', '"']) || ["-", "export"].contains(&name));
+    if has_full_width_separator(line) {
+        Some(FULL_WIDTH)
+    } else if name.starts_with(';') || name.starts_with("//") || (is_bare && name.starts_with("/*")) {
+        Some(NO_COMMENT)
+    } else {
+        (is_json || is_markup || name.is_empty()).then_some(OTHER_FORMAT)
+    }
 }
 
 /// Adds the lines that follow a backslash.
@@ -79,20 +105,6 @@ fn join(mut part: Vec<u8>, lines: &mut Lines<'_>, state: &State) -> Result<Vec<u
         line.pop();
         part = lines.line()?.unwrap_or_default();
     }
-}
-
-/// Falls back to the format's original encoding, in which the bytes 0x80 to 0x9f are not text.
-fn decode(line: Vec<u8>, state: &mut State) -> Result<String> {
-    String::from_utf8(line).or_else(|error| {
-        if error.as_bytes().iter().any(|byte| (0x80..0xa0).contains(byte)) {
-            return Err(Error::other(NOT_UTF8));
-        }
-        state.warn(
-            Concern::Value,
-            "the text is not UTF-8, so it is read as ISO 8859-1. If it has another encoding, save it as UTF-8",
-        );
-        Ok(error.as_bytes().iter().copied().map(char::from).collect())
-    })
 }
 
 fn split(line: &str) -> (&str, Option<char>, &str) {

@@ -1,9 +1,10 @@
 //! Runs the reader of a format.
 
-use crate::diagnosis::explain;
+use crate::diagnosis::{at_line, explain};
 use crate::format::Format;
 use crate::lines::beginnings;
 use crate::sink::{Concern, Sink, State};
+use crate::slips::{self, CONFLICT, HIDDEN_VALUE};
 use crate::{env, json, properties, toml, yaml};
 use std::io::{BufRead, Result, Seek};
 
@@ -17,10 +18,24 @@ pub fn read(text: &mut (impl BufRead + Seek), format: Format, sink: &mut dyn Sin
         Format::Properties => properties::read(start(text)?, sink),
         Format::Env => env::read(start(text)?, sink),
     };
-    if let Err(error) = result {
-        return Err(explain(start(text)?, format, sink.state().line, &error));
+    let state = sink.state();
+    let last_line = state.line;
+    let slip = match format {
+        Format::Yaml => slips::in_yaml(start(text)?, &state.quoted_lines),
+        // A conflict can be inside a string of several lines.
+        Format::Toml => slips::conflict(start(text)?).map(|at| (at, CONFLICT)),
+        Format::Json | Format::Properties | Format::Env => None,
+    };
+    match (result, slip) {
+        (Err(_), Some((at, slip))) if at <= last_line => return Err(at_line(at, slip)),
+        (Err(error), _) => return Err(explain(start(text)?, format, last_line, &error)),
+        (Ok(()), Some((at, slip))) => {
+            state.line = at;
+            state.warn(Concern::Ambiguity, slip);
+        }
+        (Ok(()), None) => {}
     }
-    find_hidden_values(start(text)?, &empty_lines, sink.state());
+    find_hidden_values(start(text)?, &empty_lines, state);
     Ok(())
 }
 
@@ -30,10 +45,12 @@ fn find_hidden_values(text: &mut dyn BufRead, numbers: &[u64], state: &mut State
     for (at, line) in lines.filter(|(at, _)| numbers.binary_search(at).is_ok()) {
         let line = line.replace('\t', " ");
         let comment = line.split_once(" #").map_or("", |(_, comment)| comment);
-        if comment.starts_with(|c: char| !c.is_whitespace()) {
-            state.line = at;
+        state.line = at;
+        if slips::may_be_value(comment) {
+            state.warn(Concern::Ambiguity, HIDDEN_VALUE);
+        } else if comment.starts_with(|c: char| !c.is_whitespace()) {
             state.warn(
-                Concern::Value,
+                Concern::Remark,
                 "# starts a comment, so the value is empty. If it is part of the value, put that in quotes",
             );
         }

@@ -5,6 +5,7 @@ use crate::path::Path;
 use crate::yaml_events::{Event, Source};
 use std::fmt;
 use std::io::Result;
+use std::ops::RangeInclusive;
 
 /// How a value is written. That decides whether it can be a number or null.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -46,6 +47,8 @@ pub struct State {
     pub documents: u32,
     /// One of each kind.
     pub warnings: Vec<Warning>,
+    /// The lines of YAML that continue a quoted scalar or a block of text, in order.
+    pub(crate) quoted_lines: Vec<RangeInclusive<u64>>,
 }
 
 impl State {
@@ -55,11 +58,12 @@ impl State {
             line: 1,
             documents: 1,
             warnings: Vec::new(),
+            quoted_lines: Vec::new(),
         }
     }
 
     /// Adds a warning about the current line.
-    pub fn warn(&mut self, concern: Concern, text: &'static str) {
+    pub(crate) fn warn(&mut self, concern: Concern, text: &'static str) {
         match self.warnings.iter_mut().find(|known| known.text == text) {
             Some(known) if known.last_line == self.line => {}
             Some(known) => (known.last_line, known.others) = (self.line, known.others + 1),
@@ -77,12 +81,10 @@ impl State {
 /// What may be wrong with a valid file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Concern {
-    /// A value may differ from the one that its author or another program sees.
-    Value,
-    /// A slip may have hidden some entries.
-    Entries,
-    /// The file may have another format.
-    Format,
+    /// The format gives the line one meaning, but another program or its author may expect another value.
+    Remark,
+    /// The line has two likely meanings, and the file doesn't say which is meant.
+    Ambiguity,
 }
 
 /// A doubt about some lines.

@@ -3,11 +3,12 @@
 pub use crate::yaml_events::{Event, Kind, Source};
 
 use crate::FileBug;
-use crate::diagnosis::{FULL_WIDTH, NO_SPACE, has_full_width_separator, lacks_space, quote, syntax_error};
+use crate::diagnosis::{NO_SPACE, lacks_space, quote, syntax_error};
 use crate::format::Format;
 use crate::options::{Layout, Options};
 use crate::path::Path;
 use crate::sink::{Concern, Leaf, Sink, State};
+use crate::slips::{FULL_WIDTH, has_full_width_separator};
 use crate::yaml_aliases::{Events, depth_after, hold};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use seeded_bugs::seeded_bug;
@@ -28,7 +29,7 @@ pub(crate) fn read(input: &mut dyn Read, sink: &mut dyn Sink) -> Result<Vec<u64>
         held_bytes: 0,
     };
     let result = reader.file(&mut || events.event());
-    reader.sink.state().line = events.line();
+    events.finish(reader.sink.state());
     reader.empty_lines.sort_unstable();
     result.map(|()| reader.empty_lines)
 }
@@ -36,8 +37,14 @@ pub(crate) fn read(input: &mut dyn Read, sink: &mut dyn Sink) -> Result<Vec<u64>
 /// Checks only the syntax.
 pub fn check(input: &mut dyn Read, state: &mut State) -> Result<()> {
     let mut events = Events::new(input, state.options);
-    while events.event().inspect_err(|_| state.line = events.line())?.kind != Kind::End {}
-    Ok(())
+    let result = loop {
+        match events.event() {
+            Ok(event) if event.kind != Kind::End => {}
+            last => break last.map(drop),
+        }
+    };
+    events.finish(state);
+    result
 }
 
 struct Reader<'a> {
@@ -89,12 +96,6 @@ impl Reader<'_> {
         while let Some(name) = item(next)? {
             let (written, is_merge) = (written(&name), name.kind == Kind::Plain && name.text == "<<");
             self.sink.state().line = name.line;
-            if name.kind == Kind::Plain && name.text.starts_with(char::is_whitespace) {
-                self.sink.state().warn(
-                    Concern::Entries,
-                    "no-break or full-width spaces are part of the name; indent with ordinary ones",
-                );
-            }
             let name = plain(name)?;
             let is_new = is_merge || names.insert(names.hasher().hash_one(&name));
             if !is_new && !is_merged && self.options.layout != Layout::Tree {
@@ -163,7 +164,6 @@ impl Reader<'_> {
                 (count == 0).then_some(Leaf::EmptyList)
             }
             Kind::Empty => {
-                self.check_scalar(&first);
                 self.empty_lines.push(first.line);
                 Some(Leaf::Plain)
             }
@@ -177,32 +177,25 @@ impl Reader<'_> {
         empty.map_or(Ok(()), |leaf| self.sink.leaf(path, b"", leaf))
     }
 
-    /// Warns of a valid scalar that is probably a slip.
+    /// Warns of indented lines that YAML takes for one text, although they look like entries.
     fn check_scalar(&mut self, scalar: &Event) {
         let (state, text) = (self.sink.state(), scalar.text.as_str());
-        let is_flat = self.options.layout == Layout::Flat;
-        let is_on_next_line = scalar.kind == Kind::Plain && !is_flat && scalar.line > state.line;
-        let (concern, warning) = match scalar.kind {
-            Kind::Empty if scalar.anchor.is_some() => (
-                Concern::Value,
-                "& starts an anchor, so the value is empty. If it is part of the value, put that in quotes",
-            ),
-            Kind::Empty if is_flat => (
-                Concern::Entries,
-                "the value is missing or truncated, and is taken to be empty. If it is, write \"\"",
-            ),
-            _ if !is_on_next_line => return,
-            _ if text.starts_with('-') && text.parse::<f64>().is_err() => (
-                Concern::Entries,
-                "the dash of a list needs a space behind it; quote the text if it is a value",
-            ),
-            // To YAML, an indented `host:db1` is text.
-            _ if lacks_space(text) => (Concern::Entries, NO_SPACE),
-            _ if has_full_width_separator(text) => (Concern::Entries, FULL_WIDTH),
-            _ => return,
+        if scalar.kind != Kind::Plain || scalar.line <= state.line {
+            return;
+        }
+        // Unlike the options of a command, such as --verbose or -Dport=80.
+        let is_element = |word: &str| word.starts_with('-') && !word.starts_with("--") && !word.contains('=');
+        let warning = if text.split(' ').all(is_element) && text.parse::<f64>().is_err() {
+            "the dash of a list needs a space behind it; quote the text if it is a value"
+        } else if lacks_space(text) {
+            NO_SPACE
+        } else if has_full_width_separator(text) {
+            FULL_WIDTH
+        } else {
+            return;
         };
         state.line = scalar.line;
-        state.warn(concern, warning);
+        state.warn(Concern::Ambiguity, warning);
     }
 }
 

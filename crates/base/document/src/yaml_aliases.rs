@@ -2,6 +2,7 @@
 
 use crate::FileBug;
 use crate::options::{Options, check_depth};
+use crate::sink::{Concern, State};
 use crate::yaml_events::{Event, Kind, Parser};
 use seeded_bugs::seeded_bug;
 use std::collections::HashMap;
@@ -14,6 +15,8 @@ pub(crate) struct Events<'a> {
     /// The events of anchored nodes, without aliases.
     recorded: Vec<Event>,
     anchors: HashMap<String, Range<usize>>,
+    /// The lines of the anchors that have no value, and that no alias has used yet.
+    unused_empty: HashMap<String, u64>,
     /// Anchored nodes that have not ended, with their depths and their starts in `recorded`.
     open: Vec<(String, usize, usize)>,
     depth: usize,
@@ -30,6 +33,7 @@ impl<'a> Events<'a> {
             options,
             recorded: Vec::new(),
             anchors: HashMap::new(),
+            unused_empty: HashMap::new(),
             open: Vec::new(),
             depth: 0,
             replay: 0..0,
@@ -38,9 +42,17 @@ impl<'a> Events<'a> {
         }
     }
 
-    /// Returns the line of the last event or error.
-    pub(crate) fn line(&self) -> u64 {
-        self.parser.line
+    /// Passes on the line of the last event or error, and what was noticed up to there.
+    pub(crate) fn finish(mut self, state: &mut State) {
+        if let Some(line) = self.unused_empty.into_values().min() {
+            state.line = line;
+            state.warn(
+                Concern::Ambiguity,
+                "this & starts an anchor that nothing uses, so the value is empty. Put a value in quotes, or remove the anchor",
+            );
+        }
+        state.line = self.parser.line;
+        state.quoted_lines = std::mem::take(&mut self.parser.quoted_lines);
     }
 
     #[seeded_bug(FileBug::FirstAnchorWins, self.anchors.insert(..) => {
@@ -52,6 +64,9 @@ impl<'a> Events<'a> {
         let anchor = event.anchor.take();
         if let Some(name) = anchor.clone() {
             self.recorded_bytes += name.len();
+            if event.kind == Kind::Empty {
+                self.unused_empty.insert(name.clone(), event.line);
+            }
             self.open.push((name, self.depth, self.recorded.len()));
         }
         self.depth = depth_after(self.depth, &event);
@@ -87,6 +102,7 @@ impl<'a> Events<'a> {
                     "* starts an alias, but no such anchor ends before it; quote text that begins with *",
                 )
             };
+            self.unused_empty.remove(&event.text);
             self.replay = self.anchors.get(&event.text).cloned().ok_or_else(unknown)?;
         }
     }

@@ -6,6 +6,7 @@ use crate::yaml_directives::Directives;
 use std::ffi::{CStr, c_void};
 use std::io::{Error, Read, Result};
 use std::mem::MaybeUninit;
+use std::ops::RangeInclusive;
 
 /// Returns the next event.
 pub type Source<'a> = dyn FnMut() -> Result<Event> + 'a;
@@ -41,6 +42,8 @@ pub(crate) struct Parser<'a> {
     state: *mut State<'a>,
     /// Line of the last event or error.
     pub(crate) line: u64,
+    /// The lines that continue a quoted scalar or a block of text, in order.
+    pub(crate) quoted_lines: Vec<RangeInclusive<u64>>,
     /// The most that one event may read. libyaml holds a whole scalar in memory.
     event_bytes_max: u64,
 }
@@ -93,6 +96,7 @@ impl<'a> Parser<'a> {
         Parser {
             state,
             line: 1,
+            quoted_lines: Vec::new(),
             event_bytes_max,
         }
     }
@@ -124,16 +128,16 @@ impl<'a> Parser<'a> {
                 if parser.error == unsafe_libyaml::YAML_READER_ERROR {
                     let offset = parser.problem_offset;
                     return Err(Error::other(format!(
-                        "{problem} at byte {offset} of the file; save it as UTF-8"
+                        "{problem} at byte {offset} of the file; save the file as UTF-8"
                     )));
                 }
                 return Err(syntax_error(format!("invalid or truncated YAML: {problem}")));
             }
             // SAFETY: the successful call has initialized the event. It is copied before it is freed.
-            let (event, directives) = unsafe {
+            let (event, directives, end) = unsafe {
                 let raw = raw.assume_init_mut();
                 self.line = raw.start_mark.line + 1;
-                let copied = (convert(raw), directives(raw));
+                let copied = (convert(raw), directives(raw), raw.end_mark);
                 unsafe_libyaml::yaml_event_delete(raw);
                 copied
             };
@@ -143,6 +147,11 @@ impl<'a> Parser<'a> {
             if let Some(event) = event {
                 if event.tag.is_some() {
                     input.directives.add_tag()?;
+                }
+                // A block of text ends at the start of the following line.
+                let last_line = end.line + u64::from(end.column > 0);
+                if event.kind == Kind::Quoted && last_line > event.line {
+                    self.quoted_lines.push(event.line + 1..=last_line);
                 }
                 return Ok(event);
             }

@@ -1,13 +1,25 @@
 //! Seeded bugs.
 
 seeded_bugs::declare! {
-    /// Bugs that the models of doubtful files must find.
-    pub enum GuessBug {
-        /// A file that is also YAML gets other values without a warning.
-        OtherReadingIsSilent,
-        /// A doubtful file may delete keys.
-        DoubtAllowsDeletion,
-        /// A doubtful file is refused although it deletes nothing.
-        DoubtRefusesWrites,
+    /// Bugs that the model of an import's checks must find.
+    pub enum ImportBug {
+        /// A prune that keeps no key needs no flag.
+        ReplacesUnasked,
+        /// Such a prune is refused despite the flag.
+        IgnoresReplaceAll,
+        /// An import into an empty prefix needs the flag.
+        RefusesFirstImport,
+        /// Of two files with the same key, the later one counts.
+        LastFileWins,
+        /// Exports of two prefixes prune the folder that contains both.
+        PrunesBetweenExports,
+        /// A key that was written again since the review goes unnoticed if it still differs from the file.
+        ComparesOnlyKeys,
+        /// A write that only one of the two plans ends with goes unnoticed.
+        IgnoresLastWrites,
+        /// A compacted review counts as current.
+        TrustsCompactedRevision,
+        /// A review from the future counts as current.
+        TrustsFutureRevision,
     }
 }

@@ -1,7 +1,6 @@
 //! Collects the entries of a file, and rejects a file that is incomplete or invalid.
 
-use crate::doubts::{Doubts, Prevents};
-use crate::download::Outline;
+use crate::joints::Slip;
 use crate::options::{Nesting, Options};
 use crate::syntax::{END, KEYS, PREFIX};
 use crate::{joints, yaml};
@@ -18,13 +17,10 @@ use std::io::{Error, Result};
 
 /// The list in a response: the output of `get -w json`, or an export of the console.
 pub(super) const KVS: &str = "kvs";
-pub(super) const NOT_CONSUL: &str = "a list is not a set of keys, unless it comes from 'consul kv export' and has \
-    \"key\", \"flags\" and \"value\". To store it in one key, add --as-key NAME";
 /// The other fields of a response. In a plain file, they are ordinary names.
-const RESPONSE_FIELDS: [&str; 3] = ["header", "count", "more"];
-
-/// The flags with which Consul marks locks and semaphores.
-const CONSUL_LOCKS: [u64; 2] = [0x2ddc_cbc0_58a5_0c18, 0xe0f6_9a2b_aa41_4de0];
+const RESPONSE_FIELDS: [&str; 4] = ["header", "count", "more", CONSOLE_PREFIX];
+/// The prefix of a console's export, in base64.
+const CONSOLE_PREFIX: &str = "exported_prefix";
 
 /// Names and prefixes from this size on get further checks, because a small file can repeat them very often.
 const LONG_BYTES: usize = 1 << 10;
@@ -33,11 +29,12 @@ const LONG_BYTES: usize = 1 << 10;
 pub struct Contents {
     /// All keys begin with it.
     pub prefix: Bytes,
-    notes: Vec<String>,
-    pub(crate) doubts: Doubts,
-    /// Whether some lines suggest a slip or another format.
-    pub(crate) has_strange_lines: bool,
-    pub(crate) has_json_comments: bool,
+    /// What the user should know about the way in which the file was read.
+    pub notes: Vec<String>,
+    /// Why the keys may not be all that belong under the prefix.
+    pub(crate) objection: Option<String>,
+    /// The prefix that an export records.
+    pub(crate) exported_prefix: Option<Bytes>,
     /// The range from the first to the last key; `None` without keys.
     span: Option<KeyRange>,
     /// The create revision of each is its line.
@@ -53,24 +50,29 @@ impl Contents {
             .map(|kv| kv.map(|kv| new_kv(&self.key(&kv), &kv.value, kv.lease)))
     }
 
-    /// Returns what the user should know about the way in which the file was read, with the warnings first.
-    pub fn notes(&self) -> Vec<String> {
-        self.doubts.warnings().chain(self.notes.iter().cloned()).collect()
-    }
-
-    /// Fails if the file is too doubtful for an import that deletes keys. `kept` counts its keys that already exist.
-    pub fn check_deletions(&self, deleted: usize, kept: usize) -> std::result::Result<(), String> {
-        self.doubts.check_deletions(deleted, kept)
-    }
-
-    pub(crate) fn has_same_keys(&self, other: &Contents) -> Result<bool> {
-        let mut others = other.keys();
-        for kv in self.keys() {
-            if others.next().transpose()?.map(|kv| kv.encoded) != Some(kv?.encoded) {
-                return Ok(false);
-            }
+    /// `ends` has the first and the last key.
+    pub(crate) fn of_whole_keys(
+        prefix: Bytes,
+        keys: Sorted,
+        ends: Option<(Bytes, Bytes)>,
+        notes: Vec<String>,
+        objection: Option<String>,
+    ) -> Contents {
+        Contents {
+            prefix,
+            notes,
+            objection,
+            exported_prefix: None,
+            span: ends.map(|(first, last)| span(first, &last)),
+            names: keys,
+            has_whole_keys: true,
         }
-        Ok(others.next().is_none())
+    }
+
+    /// Warns that the keys may not be those under the prefix, and keeps a prune from deleting any.
+    fn object(&mut self, text: String) {
+        self.notes.push(format!("Warning: {text}."));
+        self.objection.get_or_insert(text);
     }
 
     /// Returns the keys that an import has to compare.
@@ -119,23 +121,29 @@ impl Contents {
             }
             if !key.starts_with(&self.prefix) {
                 return Err(Error::other(format!(
-                    "the key {} is outside --prefix",
+                    "the key {} is outside --prefix. The file has whole keys, so use a prefix that contains them all, or none",
                     quote(&key)
                 )));
             }
-            if checks_joints && slip.is_none() {
-                slip = joints::slip(&self.prefix, &kv.key);
+            if checks_joints && !matches!(slip, Some(Slip::MissingSlash(_))) {
+                slip = joints::slip(&self.prefix, &kv.key).or(slip);
             }
             first.get_or_insert_with(|| key.clone());
             last = (key, line);
         }
         self.notes.extend(repeated);
-        if let Some(slip) = slip {
-            self.doubts.add(Prevents::AnyDeletion, slip);
+        match slip {
+            Some(Slip::MissingSlash(text)) => return Err(Error::other(text)),
+            Some(Slip::DoubleSlash(text)) => self.object(text),
+            None => {}
         }
-        self.span = first.map(|first| KeyRange::Interval(first, [&last.0[..], &[0]].concat().into()));
+        self.span = first.map(|first| span(first, &last.0));
         Ok(self)
     }
+}
+
+fn span(first: Bytes, last: &[u8]) -> KeyRange {
+    KeyRange::Interval(first, [last, &[0]].concat().into())
 }
 
 /// Receives the parts of a file in any order. Only its end shows which kind of file it is.
@@ -145,15 +153,15 @@ pub(super) struct Builder<'a> {
     /// Entries at the top level, and the first of their names.
     plain: Sorter,
     first_name: Option<Vec<u8>>,
-    pub(super) outline: Outline,
-    pub(super) has_json_comments: bool,
+    /// Whether one of them has a name that no response has.
+    has_settings: bool,
     /// Entries of an export or a response.
     listed: Sorter,
     listed_count: u64,
     /// The hashes of its long names.
     long_names: HashSet<u64>,
-    has_values: bool,
-    is_consul: bool,
+    pub(super) has_values: bool,
+    pub(super) is_consul: bool,
     fields: BTreeMap<&'static str, Vec<u8>>,
     notes: Vec<String>,
     bytes: u64,
@@ -165,7 +173,7 @@ impl Sink for Builder<'_> {
         &mut self.state
     }
 
-    fn leaf(&mut self, path: &Path, value: &[u8], leaf: Leaf) -> Result<()> {
+    fn leaf(&mut self, path: &Path, value: &[u8], _: Leaf) -> Result<()> {
         let name = path.name();
         // Those of a response are short, and are parsed as a whole.
         if let Some(field) = RESPONSE_FIELDS
@@ -179,7 +187,7 @@ impl Sink for Builder<'_> {
                 "The values null and ~ are stored as that text. To leave a setting out, remove its line.",
             );
         }
-        self.outline.add(name, value, leaf);
+        self.has_settings |= !RESPONSE_FIELDS.iter().any(|field| field.as_bytes() == name);
         self.add_plain(name, value, 0)
     }
 
@@ -195,8 +203,7 @@ impl<'a> Builder<'a> {
             state: State::new(options.for_readers()),
             plain: Sorter::with_files(options.temp_files.clone()),
             first_name: None,
-            outline: Outline::default(),
-            has_json_comments: false,
+            has_settings: false,
             listed: Sorter::with_files(options.temp_files.clone()),
             listed_count: 0,
             long_names: HashSet::new(),
@@ -259,69 +266,41 @@ impl<'a> Builder<'a> {
         self.listed.push(entry)
     }
 
-    /// Adds an entry of `consul kv export`, or of Consul's HTTP API.
-    pub(super) fn consul(&mut self, kv: &Value) -> Result<()> {
-        let field = |names: [&str; 2]| names.into_iter().find_map(|name| kv.get(name));
-        self.is_consul = true;
-        // Without the flags, this could be any list, whose values are not base64.
-        let (Some(Value::String(key)), Some(flags), Some(value)) = (
-            field(["key", "Key"]),
-            field(["flags", "Flags"]),
-            field(["value", "Value"]),
-        ) else {
-            return Err(Error::other(NOT_CONSUL));
+    /// Makes a console's export one with a prefix and names, if `--prefix` is somewhere else. Its keys are whole, so a
+    /// prefix that contains them only says what to prune.
+    fn detach_console_prefix(&mut self) -> Result<()> {
+        let exported = self
+            .fields
+            .get(CONSOLE_PREFIX)
+            .filter(|_| self.fields.contains_key(KVS));
+        let exported = exported.and_then(|text| BASE64_STANDARD.decode(text).ok());
+        let Some((named, exported)) = self.options.prefix.as_ref().zip(exported) else {
+            return Ok(());
         };
-        let value = value
-            .as_str()
-            .or(value.is_null().then_some(""))
-            .and_then(|text| BASE64_STANDARD.decode(text).ok());
-        let value = value.ok_or_else(|| {
-            Error::other(format!(
-                "the value of {} is not base64, as Consul writes it",
-                quote(key.as_bytes())
-            ))
-        })?;
-        // Tools such as jq round large numbers.
-        let is_lock = CONSUL_LOCKS
-            .iter()
-            .any(|lock| flags.as_f64() == Some(*lock as f64))
-            || kv["Session"].as_str().is_some_and(|session| !session.is_empty());
-        if !is_lock && *flags != 0 {
-            self.note("Keys have no flags here, so those of Consul are left out.");
-        }
-        if key.ends_with('/') && value.is_empty() {
-            self.note("Consul's folders are left out, because a prefix needs no key of its own.");
+        if exported.starts_with(named) || named.starts_with(&exported) || self.is_partial() {
             return Ok(());
         }
-        self.add_plain(key.as_bytes(), &value, is_lock.into())
-    }
-
-    /// Adds an entry of a response.
-    pub(super) fn key_value(&mut self, kv: &Value) -> Result<()> {
-        let decode = |field: &str| {
-            let decoded = kv[field]
-                .as_str()
-                .and_then(|text| BASE64_STANDARD.decode(text).ok());
-            decoded.ok_or_else(|| Error::other(format!("an entry of \"{KVS}\" has no \"{field}\" in base64")))
-        };
-        let key = decode("key")?;
-        // A word such as "test" is valid base64 too. Only the files of the tools have revisions.
-        let is_text = std::str::from_utf8(&key).is_ok_and(|key| !key.contains(char::is_control));
-        if !is_text && kv["mod_revision"].is_null() {
-            return Err(Error::other(format!(
-                "the key {} looks like plain text, and must be base64 (a binary key needs a \"mod_revision\")",
-                quote(kv["key"].as_str().unwrap_or_default().as_bytes())
-            )));
+        self.check_response()?;
+        let names = Sorter::with_files(self.options.temp_files.clone());
+        let whole = std::mem::replace(&mut self.listed, names).finish()?;
+        for kv in whole.iter() {
+            let kv = kv?;
+            let name = kv.key.strip_prefix(&exported[..]).ok_or_else(|| {
+                Error::other(format!(
+                    "the key {} is outside \"{CONSOLE_PREFIX}\"",
+                    quote(&kv.key)
+                ))
+            })?;
+            let encoded = model::encode_key_value(name, kv.create, 0, 1, &kv.value, kv.lease);
+            self.listed.push(Kv::decode(encoded).map_err(Error::other)?)?;
         }
-        let has_value = !kv["value"].is_null();
-        self.has_values |= has_value;
-        let value = if has_value { decode("value")? } else { Vec::new() };
-        // Only the presence of a lease matters. Tools such as jq round its ID.
-        let has_lease = !kv["lease"].is_null() && kv["lease"] != 0 && kv["lease"] != "0";
-        self.listed(&key, &value, has_lease.into())
+        self.first_name = None;
+        self.fields = BTreeMap::from([(PREFIX, exported), (KEYS, Vec::new())]);
+        Ok(())
     }
 
-    pub(super) fn finish(self, format: Format) -> Result<Contents> {
+    pub(super) fn finish(mut self, format: Format) -> Result<Contents> {
+        self.detach_console_prefix()?;
         let options = self.options;
         if let Some(wanted) = options.document.filter(|wanted| *wanted > self.state.documents) {
             return Err(Error::other(format!(
@@ -334,27 +313,19 @@ impl<'a> Builder<'a> {
             .any(|name| self.fields.contains_key(name));
         // The tools leave out an empty list.
         let is_response = self.fields.contains_key(KVS)
-            || (!self.json("header")["revision"].is_null() && self.outline.has_only(&RESPONSE_FIELDS));
-        let mut doubts = self.doubts_of_reader(format);
+            || (!self.json("header")["revision"].is_null() && !self.has_settings);
+        let mut notes = self.warnings()?;
         if is_export {
             self.check_export(format)?;
         } else if is_response {
-            self.check_response(&mut doubts)?;
-        } else {
-            if format.has_assignments() {
-                self.require_keys()?;
-            }
-            self.outline.check(format, options.format.is_some(), &mut doubts);
+            self.check_response()?;
+        } else if format.has_assignments() {
+            self.require_keys()?;
         }
+        let is_partial = is_response && self.is_partial();
         let recorded = self.fields.get(PREFIX);
-        let default = Some(&options.default_prefix).filter(|_| !is_response);
-        let prefix = options
-            .prefix
-            .as_ref()
-            .or(recorded)
-            .or(default)
-            .cloned()
-            .unwrap_or_default();
+        let prefix = self.prefix(&mut notes);
+        notes.extend(self.notes);
         if is_export && prefix.len() > LONG_BYTES {
             self.state
                 .options
@@ -364,14 +335,9 @@ impl<'a> Builder<'a> {
             is_response || recorded.is_some_and(|recorded| joints::end_alike(recorded, &prefix));
         let mut contents = Contents {
             prefix: prefix.into(),
-            notes: self.notes,
-            doubts,
-            has_strange_lines: self
-                .state
-                .warnings
-                .iter()
-                .any(|warning| warning.concern != Concern::Value),
-            has_json_comments: self.has_json_comments,
+            notes,
+            objection: None,
+            exported_prefix: recorded.cloned().map(Bytes::from),
             span: None,
             names: if is_export || is_response {
                 self.listed
@@ -381,6 +347,13 @@ impl<'a> Builder<'a> {
             .finish()?,
             has_whole_keys: is_response,
         };
+        if is_partial {
+            contents.object(
+                "the file has only some of the keys, as after 'get --limit'. If you want no others, remove its fields \
+                 \"count\" and \"more\""
+                    .to_owned(),
+            );
+        }
         if !is_export && !is_response && !options.exact_prefix && contents.repeats_prefix()? {
             contents.has_whole_keys = self.is_consul;
             // A single folder, such as shop/, can well be the root of a document too.
@@ -389,7 +362,7 @@ impl<'a> Builder<'a> {
                     "all names already begin with {}, so the keys have it twice. Leave out the prefix, or add --exact-prefix",
                     quote(&contents.prefix)
                 );
-                contents.doubts.add(Prevents::AnyDeletion, text);
+                contents.object(text);
             }
         }
         let keeps_joints = keeps_joints || contents.has_whole_keys;
@@ -400,24 +373,34 @@ impl<'a> Builder<'a> {
         )
     }
 
-    fn doubts_of_reader(&self, format: Format) -> Doubts {
-        let mut doubts = Doubts::default();
-        for warning in &self.state.warnings {
-            match (warning.concern, self.options.format) {
-                (Concern::Format, Some(_)) => {}
-                (Concern::Format, None) => {
-                    let text = format!("{warning}. If it isn't, add --format {}", format.flag());
-                    doubts.add(Prevents::AnyDeletion, text);
-                }
-                (Concern::Entries, None) => doubts.add(Prevents::AnyDeletion, warning.to_string()),
-                // A truncated line looks the same, and standard input always has a named format.
-                (Concern::Entries, Some(Format::Env)) => {
-                    doubts.add(Prevents::AnyDeletion, warning.to_string())
-                }
-                (Concern::Entries | Concern::Value, _) => doubts.add(Prevents::Nothing, warning.to_string()),
-            }
+    /// Returns the reader's warnings, or fails if a line is ambiguous.
+    fn warnings(&self) -> Result<Vec<String>> {
+        let warnings = self.state.warnings.iter();
+        match warnings
+            .clone()
+            .find(|warning| warning.concern == Concern::Ambiguity)
+        {
+            Some(ambiguity) => Err(Error::other(ambiguity.to_string())),
+            None => Ok(warnings.map(|warning| format!("Warning: {warning}.")).collect()),
         }
-        doubts
+    }
+
+    /// Returns the prefix of the keys, and says what becomes of an export's own.
+    fn prefix(&self, notes: &mut Vec<String>) -> Vec<u8> {
+        let options = self.options;
+        let (named, exported) = match (&options.prefix, self.fields.get(PREFIX)) {
+            (Some(named), Some(exported)) if named != exported => (named, exported),
+            (named, exported) => return named.as_ref().or(exported).cloned().unwrap_or_default(),
+        };
+        let [from, to] = [exported, named].map(|prefix| quote(prefix));
+        if options.keeps_nested_exports && !options.exact_prefix && exported.starts_with(named) {
+            notes.push(format!(
+                "This export of {from} is under the prefix, so its keys stay there. To copy them to {to}, add --exact-prefix."
+            ));
+            return exported.clone();
+        }
+        notes.push(format!("This export of {from} is copied to {to}."));
+        named.clone()
     }
 
     pub(super) fn require_keys(&self) -> Result<()> {
@@ -461,20 +444,15 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn check_response(&self, doubts: &mut Doubts) -> Result<()> {
+    /// Returns whether a response has only some of the keys of its range.
+    fn is_partial(&self) -> bool {
+        let count = self.json("count").as_u64();
+        self.json("more") == true || count.is_some_and(|count| count > self.listed_count)
+    }
+
+    fn check_response(&self) -> Result<()> {
         if !self.fields.contains_key(KVS) {
             return Err(Error::other(format!("the list \"{KVS}\" is missing")));
-        }
-        if self.json("more") == true
-            || self
-                .json("count")
-                .as_u64()
-                .is_some_and(|count| count > self.listed_count)
-        {
-            doubts.add(Prevents::AnyDeletion,
-                "the file has only some of the keys, as after 'get --limit'. If you want no others, remove its \
-                 fields \"count\" and \"more\"",
-            );
         }
         // The tools leave out empty values, so only the whole file tells a missing value from an empty one.
         if self.listed_count > 0 && !self.has_values {

@@ -20,21 +20,32 @@ pub(crate) fn end_alike(one: &[u8], other: &[u8]) -> bool {
     ending(one) == ending(other)
 }
 
-/// Describes a prefix that runs into a name, or that doubles its slash.
-pub(crate) fn slip(prefix: &[u8], name: &[u8]) -> Option<String> {
-    let meant = match (prefix, name) {
+/// A prefix that does not fit a name, with the message that says so.
+pub(crate) enum Slip {
+    /// The prefix runs into the name.
+    MissingSlash(String),
+    /// This can be meant, because names such as `/login` are common.
+    DoubleSlash(String),
+}
+
+pub(crate) fn slip(prefix: &[u8], name: &[u8]) -> Option<Slip> {
+    let describe = |meant: &[u8]| {
+        format!(
+            "the prefix {} gives keys such as {}. You probably mean {}. If not, add --exact-prefix",
+            quote(prefix),
+            quote(&[prefix, name].concat()),
+            quote(meant)
+        )
+    };
+    match (prefix, name) {
         ([rest @ .., b'/'], _)
             if name.starts_with(b"/") || (rest.ends_with(b"/") && !rest.ends_with(b":/")) =>
         {
-            rest.to_vec()
+            Some(Slip::DoubleSlash(describe(rest)))
         }
-        (_, [first, ..]) if ends_in_word(prefix) && ends_in_word(&[*first]) => [prefix, b"/"].concat(),
-        _ => return None,
-    };
-    Some(format!(
-        "the prefix {} gives keys such as {}. You probably mean {}. If not, add --exact-prefix",
-        quote(prefix),
-        quote(&[prefix, name].concat()),
-        quote(&meant)
-    ))
+        (_, [first, ..]) if ends_in_word(prefix) && ends_in_word(&[*first]) => {
+            Some(Slip::MissingSlash(describe(&[prefix, b"/"].concat())))
+        }
+        _ => None,
+    }
 }

@@ -1,24 +1,23 @@
-//! The top level of a JSON file: an export, a response, Consul's list, or plain entries.
+//! The top level of a JSON file: an export, a response, a list of keys, or plain entries.
 
-use crate::contents::{Builder, KVS, NOT_CONSUL};
+use crate::contents::{Builder, KVS};
+use crate::list::{self, List, NO_ENTRY};
 use crate::options::Nesting;
 use crate::syntax::{END, KEYS, PREFIX, decode};
-use document::json::Reader;
+use document::json::{Reader, Record};
 use document::{Leaf, Path, Sink};
-use serde_json::Value;
 use std::io::{Error, Result};
 
 pub(super) fn file(reader: &mut Reader<'_>, builder: &mut Builder<'_>) -> Result<()> {
     if reader.peek()? != Some(b'[') {
-        reader.items(*b"{}", &mut |reader| top_level(reader, builder))?;
-        builder.has_json_comments = reader.has_comments;
-        return Ok(());
+        return reader.items(*b"{}", &mut |reader| top_level(reader, builder));
     }
+    let mut list = List::default();
     reader.items(*b"[]", &mut |reader| match reader.peek()? {
-        Some(b'{') | None => record(reader, builder).and_then(|record| builder.consul(&record)),
-        Some(_) => Err(Error::other(NOT_CONSUL)),
+        Some(b'{') | None => record(reader, builder).and_then(|record| list.add(&record, builder)),
+        Some(_) => Err(Error::other(NO_ENTRY)),
     })?;
-    builder.require_keys()
+    list.finish(builder)
 }
 
 fn top_level(reader: &mut Reader<'_>, builder: &mut Builder<'_>) -> Result<()> {
@@ -38,7 +37,7 @@ fn top_level(reader: &mut Reader<'_>, builder: &mut Builder<'_>) -> Result<()> {
         KVS if reader.peek()? == Some(b'[') => {
             builder.field(KVS, &[])?;
             reader.items(*b"[]", &mut |reader| {
-                record(reader, builder).and_then(|record| builder.key_value(&record))
+                record(reader, builder).and_then(|record| list::etcd(&record.fields, builder))
             })
         }
         name => {
@@ -60,7 +59,7 @@ fn top_level(reader: &mut Reader<'_>, builder: &mut Builder<'_>) -> Result<()> {
     }
 }
 
-fn record(reader: &mut Reader<'_>, builder: &mut Builder<'_>) -> Result<Value> {
+fn record(reader: &mut Reader<'_>, builder: &mut Builder<'_>) -> Result<Record> {
     reader.peek()?;
     builder.state.line = reader.line;
     reader.record()

@@ -7,14 +7,14 @@
 mod buffer;
 mod bugs;
 mod contents;
-mod detection;
-mod doubts;
-mod download;
-mod encoding;
+mod format;
+mod guards;
 #[cfg(target_os = "linux")]
 mod isolation;
 mod joints;
 mod json;
+mod list;
+mod merge;
 mod options;
 mod preview;
 mod read;
@@ -30,13 +30,15 @@ mod yaml;
 pub use isolation::{ParserLimits, enable_import_previews, parser_bytes};
 #[doc(hidden)]
 pub use {
-    bugs::GuessBug,
+    bugs::ImportBug,
     contents::Contents,
     document::{FileBug, Format},
+    guards::ReviewError,
+    merge::Merger,
     options::{Nesting, Options},
     preview::PreviewError,
     read::read,
     syntax::Syntax,
     upload::Upload,
-    writer::Writer,
+    writer::{Writer, exported_text},
 };

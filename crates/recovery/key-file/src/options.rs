@@ -19,14 +19,14 @@ pub enum Nesting {
 /// The flags of an import, and its limits.
 #[derive(Clone)]
 pub struct Options {
-    /// The file's name, which suggests its format.
+    /// The file's name, which tells its format.
     pub name: PathBuf,
-    /// `--format`. It also confirms that a strange file is meant.
+    /// `--format`.
     pub format: Option<Format>,
     /// `--prefix`.
     pub prefix: Option<Vec<u8>>,
-    /// The prefix for a file that has neither its own nor whole keys.
-    pub default_prefix: Vec<u8>,
+    /// Whether an export of a folder under `prefix` keeps its keys where they were, instead of moving them up.
+    pub keeps_nested_exports: bool,
     /// `--exact-prefix`.
     pub exact_prefix: bool,
     pub nesting: Nesting,
@@ -46,7 +46,7 @@ impl Default for Options {
             name: PathBuf::new(),
             format: None,
             prefix: None,
-            default_prefix: Vec::new(),
+            keeps_nested_exports: false,
             exact_prefix: false,
             nesting: Nesting::Undecided,
             document: None,

@@ -2,110 +2,108 @@
 
 use crate::buffer::Buffer;
 use crate::contents::{Builder, Contents};
-use crate::detection::{self, Clues};
-use crate::doubts::{Doubts, Prevents};
 use crate::options::{Nesting, Options};
-use crate::{encoding, json};
-use document::{CONFLICT, Format, at_line, beginnings, explain, first_line, is_conflict_marker, start};
-use std::io::{BufReader, Error, Read, Result, Seek, SeekFrom};
+use crate::{format, json};
+use document::{Format, check_conflicts, explain, first_line, start};
+use std::io::{self, BufRead, BufReader, BufWriter, Error, Read, Result, Seek, SeekFrom};
 
 type Text = BufReader<Buffer>;
 
-/// The most temporary files that [`read`] takes: one for the text, and two for each of two builders.
+const EMPTY: &str = "the file is empty, or has only comments";
+
+/// The most temporary files that [`read`] takes: one for the text, and two for each of two builders, or three for one.
 #[cfg(target_os = "linux")]
 pub(crate) const TEMP_FILES_MAX: usize = 5;
 
 /// Reads and checks a whole file. Calls `progress` for each entry.
 pub fn read(input: &mut dyn Read, options: &Options, progress: &mut dyn FnMut()) -> Result<Contents> {
-    let mut text = BufReader::new(encoding::to_utf8(input, &options.temp_files)?);
+    let named = options.format.or(Format::named(&options.name));
+    let is_whole = matches!(options.nesting, Nesting::AsKey(_));
+    // Unlike a pipe, the copy can be read twice.
+    let mut copy = BufWriter::new(Buffer::new(&options.temp_files));
+    if is_whole && named.is_none() {
+        io::copy(input, &mut copy)?;
+    } else {
+        let decoded = document::decode(&mut BufReader::new(input), &mut copy);
+        decoded.map_err(|error| if is_whole { with_put_advice(error) } else { error })?;
+    }
+    let mut text = BufReader::new(copy.into_inner()?);
     let size = text.seek(SeekFrom::End(0))?;
     let options = &Options {
         total_bytes_max: options.total_bytes_max.min((64 << 20) + 100 * size),
         ..options.clone()
     };
-    let empty = || Error::other("the file is empty, or has only comments");
-    let first_line = first_line(start(&mut text)?);
+    if first_line(start(&mut text)?).is_none()
+        && (!is_whole || named.is_some() || is_blank(start(&mut text)?))
+    {
+        return Err(Error::other(EMPTY));
+    }
     if let Nesting::AsKey(name) = &options.nesting {
-        first_line.ok_or_else(empty)?;
         options.for_readers().check_value(size as usize)?;
-        return whole(&mut text, name, options, progress);
+        check_syntax(&mut text, named, options).map_err(with_put_advice)?;
+        let mut value = Vec::new();
+        start(&mut text)?.read_to_end(&mut value)?;
+        let mut builder = Builder::new(options, progress);
+        builder.add_plain(name, &value, 0)?;
+        return builder.finish(Format::Env);
     }
-    let Some(first_line) = first_line else {
-        // What is a comment in JSON can be an entry in YAML.
-        let format = options.format.unwrap_or(Format::Yaml);
-        let mut contents = parse(&mut text, format, options, progress).map_err(|_| empty())?;
-        if options.format.is_none() {
-            let text = "the file seems to have only comments, but YAML takes them for entries, which --format yaml confirms";
-            contents.doubts.add(Prevents::Replacement, text);
-        }
-        return Ok(contents);
+    let format = match options.format {
+        Some(format) => Some(format),
+        None => format::of(&options.name, &mut text)?,
     };
-    if first_line.contains('\0') {
-        return Err(Error::other(
-            "the file is binary, or is UTF-16 without a byte order mark",
-        ));
-    }
-    if let Some(format) = options.format {
+    if let Some(format) = format {
         return parse(&mut text, format, options, progress);
     }
-    let clues = Clues {
-        path: &options.name,
-        first_line: &first_line,
-        first_character: beginnings(start(&mut text)?).find_map(|(_, line)| line.trim_start().chars().next()),
-    };
-    detection::read(&clues, &mut |format| parse(&mut text, format, options, progress))
+    // No other format can be mistaken for JSON, so this default never misreads a file.
+    let mut builder = Builder::new(options, progress);
+    read_json(&mut text, &mut builder).map_err(|error| {
+        Error::other(format!(
+            "the name doesn't tell the format. Add --format yaml, toml, properties or env, or store the whole file with \
+             --as-key NAME. As JSON, it fails at {error}"
+        ))
+    })?;
+    builder.finish(Format::Json)
+}
+
+fn is_blank(text: &mut dyn BufRead) -> bool {
+    text.bytes()
+        .all(|byte| byte.is_ok_and(|byte| byte.is_ascii_whitespace()))
 }
 
 fn parse(text: &mut Text, format: Format, options: &Options, progress: &mut dyn FnMut()) -> Result<Contents> {
     let mut builder = Builder::new(options, progress);
-    if format != Format::Json {
-        document::read(text, format, &mut builder)?;
-    } else if let Err(error) = document::json::read_with(start(text)?, &mut builder, json::file) {
-        return Err(explain(start(text)?, format, builder.state.line, &error));
+    match format {
+        Format::Json => read_json(text, &mut builder)?,
+        _ => document::read(text, format, &mut builder)?,
     }
     builder.finish(format)
 }
 
-/// Makes one key of a file. Its services would fail on a syntax error, so that is checked if the format is known.
-fn whole(text: &mut Text, name: &[u8], options: &Options, progress: &mut dyn FnMut()) -> Result<Contents> {
-    let refusal = |error| {
-        Error::other(format!(
-            "{error}. To store it anyway, use: quoratectl put KEY <FILE"
-        ))
-    };
-    let format = options.format.or(Format::named(&options.name));
-    let mut doubts = Doubts::default();
-    let mut discarded = Builder::new(options, progress);
-    let result = match format {
+fn read_json(text: &mut Text, builder: &mut Builder<'_>) -> Result<()> {
+    match document::json::read_with(start(text)?, builder, json::file) {
+        Err(error) => Err(explain(start(text)?, Format::Json, builder.state.line, &error)),
+        valid => valid,
+    }
+}
+
+fn with_put_advice(error: Error) -> Error {
+    Error::other(format!(
+        "{error}. To store it anyway, use: quoratectl put KEY <FILE"
+    ))
+}
+
+/// Checks a file that becomes one key, because its services would fail on a syntax error.
+fn check_syntax(text: &mut Text, format: Option<Format>, options: &Options) -> Result<()> {
+    let mut progress = || {};
+    let mut discarded = Builder::new(options, &mut progress);
+    check_conflicts(start(text)?)?;
+    match format {
         Some(format @ (Format::Json | Format::Toml)) => document::read(text, format, &mut discarded),
         // Only the syntax, because the file may have several documents, and custom tags.
         Some(Format::Yaml) => match document::yaml::check(start(text)?, &mut discarded.state) {
             Err(error) => Err(explain(start(text)?, Format::Yaml, discarded.state.line, &error)),
             valid => valid,
         },
-        _ => {
-            let mut markers = beginnings(start(text)?).filter(|(_, line)| is_conflict_marker(line));
-            match markers.find(|(_, line)| line.starts_with('<')) {
-                Some((at, _)) if markers.any(|(_, line)| line.starts_with('>')) => Err(at_line(at, CONFLICT)),
-                _ => Ok(()),
-            }
-        }
-    };
-    result.map_err(refusal)?;
-    if format == Some(Format::Json) || document::read(text, Format::Json, &mut discarded).is_ok() {
-        discarded
-            .outline
-            .check(Format::Json, options.format.is_some(), &mut doubts);
+        Some(Format::Properties | Format::Env) | None => Ok(()),
     }
-    if let Some((at, _)) = beginnings(start(text)?).find(|(_, line)| is_conflict_marker(line)) {
-        doubts.add(Prevents::Nothing, at_line(at, CONFLICT).to_string());
-    }
-    drop(discarded);
-    let mut value = Vec::new();
-    start(text)?.read_to_end(&mut value)?;
-    let mut builder = Builder::new(options, progress);
-    builder.add_plain(name, &value, 0)?;
-    let mut contents = builder.finish(Format::Env)?;
-    contents.doubts.append(doubts);
-    Ok(contents)
 }

@@ -38,7 +38,7 @@ pub(crate) fn parse(request: &PreviewImportRequest, files: TempFiles, out: &mut 
         Ok(contents) => {
             write_frame(b"")?;
             write_frame(&contents.prefix)?;
-            write_frame(contents.notes().join("\n").as_bytes())?;
+            write_frame(contents.notes.join("\n").as_bytes())?;
             contents.keys().try_for_each(|kv| write_frame(&kv?.encoded))?;
             write_frame(b"")?;
         }
@@ -60,7 +60,9 @@ fn contents(request: &PreviewImportRequest, temp_files: TempFiles) -> io::Result
             .map(|format| format.parse())
             .transpose()
             .map_err(Error::other::<String>)?,
-        default_prefix: request.prefix.to_vec(),
+        prefix: Some(request.prefix.to_vec()).filter(|prefix| !prefix.is_empty()),
+        // The page fills in the folder that is open, which the user may not have chosen for this file.
+        keeps_nested_exports: true,
         exact_prefix: request.exact_prefix,
         nesting: match (&request.as_key[..], request.flatten) {
             ([], false) => Nesting::Undecided,

@@ -88,8 +88,13 @@ fn quoted(text: &str) -> String {
     out + "\""
 }
 
+/// Returns the string that stands for a key or a value in a JSON export.
+pub fn exported_text(bytes: &[u8]) -> String {
+    text(bytes).map_or_else(|| binary(bytes), str::to_owned)
+}
+
 fn json(bytes: &[u8]) -> String {
-    text(bytes).map_or_else(|| quoted(&binary(bytes)), quoted)
+    quoted(&exported_text(bytes))
 }
 
 fn yaml(bytes: &[u8]) -> String {

@@ -44,19 +44,29 @@ const ALIASES: &[(&str, &str)] = &[
 
 /// Reads a file's text.
 pub fn parse(text: &str, engines: Engines) -> Result<Settings, SettingsError> {
+    let text = text.trim_start_matches('\u{feff}');
+    match (read(text, engines), document::find_slip(text)) {
+        (Err(SettingsError(error)), Some(slip)) => Err(SettingsError(format!("{error}; {slip}"))),
+        // etcd starts with such a file, and an unknown key that would do harm is an error already.
+        (Ok(mut settings), Some(slip)) => {
+            settings.warnings.push(slip.to_string());
+            Ok(settings)
+        }
+        (result, None) => result,
+    }
+}
+
+fn read(text: &str, engines: Engines) -> Result<Settings, SettingsError> {
     let mut documents = yaml::documents(text).into_iter();
     let first = documents.next().unwrap_or(Ok(Node::Null));
-    let first = first.map_err(|error| SettingsError(format!("not valid YAML: {error}{}", pasted(text))))?;
+    let first = first.map_err(|error| SettingsError(format!("not valid YAML: {error}")))?;
     let mut reader = Reader::default();
     reader.settings.engines = engines;
     match &first {
         Node::Null => {}
         Node::Map(entries) => reader.read_group("", entries).map_err(SettingsError)?,
         _ => {
-            let error = format!(
-                "expected a mapping, with lines such as `name: m1`{}",
-                pasted(text)
-            );
+            let error = "expected a mapping, with lines such as `name: m1`".to_owned();
             return Err(SettingsError(error));
         }
     }
@@ -83,22 +93,6 @@ pub fn parse(text: &str, engines: Engines) -> Result<Settings, SettingsError> {
     }
     settings.allow_default_advertise_url();
     Ok(settings)
-}
-
-/// Returns a hint about the traces of text that was copied from a web page, or an empty string.
-fn pasted(text: &str) -> String {
-    let hint = text
-        .lines()
-        .zip(1..)
-        .find_map(|(line, number)| match line.trim_start() {
-            rest if rest.starts_with('#') => None,
-            rest if rest.starts_with("```") => Some(format!("; remove line {number}, which is Markdown")),
-            _ if line.contains('\u{a0}') => Some(format!(
-                "; line {number} has a no-break space in place of a space"
-            )),
-            _ => None,
-        });
-    hint.unwrap_or_default()
 }
 
 #[derive(Default)]

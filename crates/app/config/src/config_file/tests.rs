@@ -81,7 +81,7 @@ fn utf_16_needs_its_byte_order_mark() {
     let text = "\u{feff}name: \u{e4}\u{1d11e}\n";
     for unit in [u16::to_le_bytes, u16::to_be_bytes] {
         let bytes: Vec<u8> = text.encode_utf16().flat_map(unit).collect();
-        assert_eq!(decode(&bytes).as_deref(), Ok(text));
+        assert_eq!(decode(&bytes).as_deref(), Ok(&text[3..]));
         for wrong in [&bytes[2..], &bytes[..bytes.len() - 1]] {
             assert!(decode(wrong).unwrap_err().contains("save the file as UTF-8"));
         }
@@ -89,7 +89,7 @@ fn utf_16_needs_its_byte_order_mark() {
     assert!(
         decode(b"name: a\n# \xe4\n")
             .unwrap_err()
-            .starts_with("line 2: not UTF-8")
+            .starts_with("line 2: the text is not UTF-8")
     );
 }
 
@@ -165,8 +165,20 @@ fn errors_contain_the_line_and_the_cause() {
         ("name: {a: b}", "expected a plain value"),
         ("- a", "expected a mapping"),
         ("name: x\na: [", "not valid YAML"),
-        ("name:\u{a0}a\ncors: b", "line 1 has a no-break space"),
-        ("```yaml\nname: a\n```", "line 1, which is Markdown"),
+        ("name:\u{a0}a\ncors: b", "line 1: there is a no-break space"),
+        ("```yaml\nname: a\n```", "line 1: this line is Markdown"),
+        (
+            "storage:\n\tbackend: fjall",
+            "line 2: YAML must be indented with spaces",
+        ),
+        (
+            "storage:\n  backend:\u{a0}fjall",
+            "line 2: there is a no-break space",
+        ),
+        (
+            "<<<<<<< HEAD\nname: a\n=======\nname: b\n>>>>>>> b",
+            "line 1: this is a git conflict",
+        ),
         ("<<: a", "must be a mapping"),
         ("a: &a [*a]", "not valid YAML"),
         ("max-txn-ops: 1.5", "whole number"),

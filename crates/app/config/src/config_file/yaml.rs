@@ -47,29 +47,14 @@ impl Entry {
 
 /// Decodes a file: UTF-8, or UTF-16 with a byte order mark.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
-    let unit: fn([u8; 2]) -> u16 = match bytes {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => {
-            let valid = str::from_utf8(bytes).map_or_else(|error| error.valid_up_to(), str::len);
-            let end = bytes[..valid].iter().position(|byte| *byte == 0).unwrap_or(valid);
-            if end == bytes.len() {
-                return Ok(String::from_utf8_lossy(bytes).into_owned());
-            }
-            let line = bytes[..end].split(|byte| *byte == b'\n').count();
-            return Err(format!("line {line}: not UTF-8 text; save the file as UTF-8"));
-        }
-    };
-    let (units, rest) = bytes.as_chunks();
-    let text = String::from_utf16(&units.iter().copied().map(unit).collect::<Vec<_>>());
-    text.ok()
-        .filter(|text| rest.is_empty() && !text.contains('\0'))
-        .ok_or_else(|| "not valid UTF-16; save the file as UTF-8".to_owned())
+    let mut text = Vec::new();
+    document::decode(&mut &*bytes, &mut text).map_err(|error| error.to_string())?;
+    String::from_utf8(text).map_err(|error| error.to_string())
 }
 
 /// Returns the documents of a text. An invalid one is the last.
 pub fn documents(text: &str) -> Vec<Result<Node, String>> {
-    let text = text.trim_start_matches('\u{feff}').replace(BINARY.0, BINARY.1);
+    let text = text.replace(BINARY.0, BINARY.1);
     let pass = || serde_yaml::Deserializer::from_str(&text);
     let mut found = Vec::new();
     // serde_yaml reports either the type of a value or its text, and `1.10` is not the name `1.1`. So the first pass

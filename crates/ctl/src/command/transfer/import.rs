@@ -1,27 +1,24 @@
 //! `import`
 
+use super::files;
 use super::review::{Review, ReviewFlags};
-use super::session::Session;
-use crate::command::args::single;
+use super::session::{Session, failure};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use crate::go;
 use crate::manual::Page;
-use crate::progress::Counter;
 use clap::Args;
-use key_file::{Contents, Format, Nesting, Options};
+use key_file::{Format, Nesting, Options, ReviewError};
+use restore_prefix::Plan;
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Documentation of the command.
 pub(crate) const PAGES: &[Page] = &[Page {
     path: "import",
     args: &[(
-        "FILE",
-        "An export of Quorate or Consul, or a JSON, YAML, TOML, properties or .env file; - for standard input",
+        "FILE...",
+        "Exports, or JSON, YAML, TOML, properties or .env files, or directories of them; - for standard input",
     )],
     examples: &[
         (
@@ -35,6 +32,10 @@ pub(crate) const PAGES: &[Page] = &[Page {
         (
             "Make another prefix match the file exactly",
             "quoratectl import shop.yaml --prefix=staging/shop/ --prune",
+        ),
+        (
+            "Apply a directory, unless its keys have changed since a dry run at revision 1234",
+            "quoratectl import settings/ --prefix=config/shop/ --prune --if-revision=1234",
         ),
     ],
 }];
@@ -60,6 +61,12 @@ pub(crate) struct Flags {
     /// Delete the keys under the prefix that are not in the file
     #[arg(long)]
     prune: bool,
+    /// Let --prune delete all existing keys under the prefix, if the files have none of them
+    #[arg(long)]
+    replace_all: bool,
+    /// Fail unless the changes are exactly those of the dry run that printed this revision
+    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
+    if_revision: Option<i64>,
     /// Allow an empty prefix, so that --prune applies to all keys
     #[arg(long)]
     all: bool,
@@ -71,7 +78,9 @@ pub(crate) struct Flags {
 }
 
 pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
-    let path = single(&flags.args, "import command needs one argument as file")?;
+    if flags.replace_all && !flags.prune {
+        return Err(Failure::arguments("--replace-all has no effect without --prune"));
+    }
     let prefix = flags.prefix.as_ref().map(|prefix| prefix.as_bytes());
     // `get` and `del` have a --prefix without a value. Typed like that, it would swallow --dry-run.
     if prefix.is_some_and(|prefix| prefix.starts_with(b"--") || prefix == b"-y") {
@@ -79,7 +88,6 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     }
     let defaults = Options::default();
     let options = Options {
-        name: path.clone(),
         format: flags.format,
         prefix: prefix.map(Vec::from),
         exact_prefix: flags.review.exact_prefix,
@@ -88,27 +96,43 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
         value_bytes_max: defaults.value_bytes_max.max(context.options().request_bytes_max),
         ..defaults
     };
-    let contents = read(path, &options)?;
+    let contents = files::read(&flags.args, options)?;
     if contents.prefix.is_empty() && (flags.prune || prefix.is_some()) && !flags.all {
         return Err(Failure::arguments(
             "the prefix is empty: set --prefix, or add --all if you mean all keys",
         ));
     }
     Session::run(context, move |session| {
-        contents.notes().iter().for_each(|note| print_error!("{note}"));
+        contents.notes.iter().for_each(|note| print_error!("{note}"));
         let range = contents.range(flags.prune);
         let revision = session.revision(&range)?;
+        let scope = |revision| flags.review.scope(range.clone(), revision, flags.prune);
         let mut review = Review {
             flags: &flags.review,
-            scope: flags.review.scope(range, revision, flags.prune),
+            scope: scope(revision),
             prefix: contents.prefix.clone(),
             is_import: true,
         };
         review.scope.message = flags.message.clone().unwrap_or_default();
-        let check = |deleted, kept| contents.check_deletions(deleted, kept);
-        review
-            .run_checked(session, &mut contents.keys(), &check)
-            .map(drop)
+        let check = |session: &mut Session, plan: &Plan, deleted, kept| {
+            if let Some(reviewed) = flags.if_revision {
+                let checked = contents.check_review(plan, revision, &scope(reviewed), &mut session.cluster);
+                checked.map_err(|error| match error {
+                    ReviewError::Cluster(error) => failure(error),
+                    outdated => Failure::error(outdated),
+                })?;
+            }
+            contents
+                .check_deletions(deleted, kept, flags.replace_all)
+                .map_err(Failure::input)
+        };
+        review.run_checked(session, &mut contents.keys(), &check)?;
+        if flags.review.dry_run {
+            session.say(&format!(
+                "Compared with revision {revision}. To apply only what you have seen, add --if-revision {revision}"
+            ))?;
+        }
+        Ok(())
     })
     .await
 }
@@ -123,18 +147,4 @@ fn nesting(flags: &Flags) -> Result<Nesting> {
         None if flags.flatten => Ok(Nesting::Flatten),
         None => Ok(Nesting::Undecided),
     }
-}
-
-fn read(path: &Path, options: &Options) -> Result<Contents> {
-    let (name, mut input): (String, Box<dyn Read>) = if path == Path::new("-") {
-        ("standard input".to_owned(), Box::new(std::io::stdin()))
-    } else {
-        let name = path.display().to_string();
-        let file = File::open(path)
-            .map_err(|error| Failure::io(format!("open {name}: {}", go::io_error(&error))))?;
-        (name, Box::new(file))
-    };
-    let mut counter = Counter::new("Reading", None);
-    key_file::read(&mut input, options, &mut || counter.add())
-        .map_err(|error| Failure::input(format!("{name}: {error}\nNothing was changed.")))
 }

@@ -135,15 +135,15 @@ impl Review<'_> {
         session: &mut Session,
         wanted: &mut dyn Iterator<Item = io::Result<Kv>>,
     ) -> Result<bool> {
-        self.run_checked(session, wanted, &|_, _| Ok(()))
+        self.run_checked(session, wanted, &|_, _, _, _| Ok(()))
     }
 
-    /// Like [`Review::run`]. `check` gets the numbers of the keys that would be deleted and kept, and may object.
+    /// Like [`Review::run`]. `check` gets the plan, and the numbers of the keys that it deletes and keeps, and may object.
     pub(super) fn run_checked(
         &self,
         session: &mut Session,
         wanted: &mut dyn Iterator<Item = io::Result<Kv>>,
-        check: &dyn Fn(usize, usize) -> std::result::Result<(), String>,
+        check: &dyn Fn(&mut Session, &Plan, usize, usize) -> Result,
     ) -> Result<bool> {
         let summary = self.pursue(session, Goal::Keys(wanted), check)?;
         Ok(summary.written == summary.writes())
@@ -151,7 +151,7 @@ impl Review<'_> {
 
     /// Undoes a change. Fails if that leaves some of it in place, apart from keys with leases beside others.
     pub(super) fn undo(&self, session: &mut Session, change: &Change) -> Result {
-        let summary = self.pursue(session, Goal::Undo(change), &|_, _| Ok(()))?;
+        let summary = self.pursue(session, Goal::Undo(change), &|_, _, _, _| Ok(()))?;
         if summary.changed_again > 0 {
             return Err(Failure::error(format!(
                 "{} changed again and cannot be undone. Undo the later changes first, which `history KEY` shows",
@@ -170,12 +170,12 @@ impl Review<'_> {
         &self,
         session: &mut Session,
         wanted: Goal<'_>,
-        check: &dyn Fn(usize, usize) -> std::result::Result<(), String>,
+        check: &dyn Fn(&mut Session, &Plan, usize, usize) -> Result,
     ) -> Result<Summary> {
         let mut summary = Summary::default();
         let plan = self.compare(session, wanted, &mut summary)?;
-        check(summary.delete, summary.change + summary.unchanged)
-            .map_err(|doubt| Failure::input(doubt).with_line(Some(UNCHANGED)))?;
+        check(session, &plan, summary.delete, summary.change + summary.unchanged)
+            .map_err(|refusal| refusal.with_line(Some(UNCHANGED)))?;
         self.announce(session, &plan, &summary)?;
         let mut result = self.rehearse(session, &plan);
         if result.is_ok() && plan.writes() > 0 && !self.flags.dry_run {
@@ -184,7 +184,7 @@ impl Review<'_> {
                 .and_then(|()| self.apply(session, &plan, &mut summary));
         }
         if session.is_json {
-            print_line(json!({
+            let mut report = json!({
                 "create": summary.create,
                 "change": summary.change,
                 "delete": summary.delete,
@@ -195,7 +195,11 @@ impl Review<'_> {
                 "written": summary.written,
                 "undo_revision": summary.undo_revision,
                 "undo_change": summary.revisions.bounds().map(|_| summary.revisions.to_string()),
-            }))?;
+            });
+            if self.flags.dry_run {
+                super::listing::add(&mut report, &plan, self.scope.revision)?;
+            }
+            print_line(report)?;
         }
         result.map(|()| summary)
     }

@@ -58,10 +58,6 @@ fn each_format_gives_the_same_keys_from_any_editor() {
         };
         assert_eq!(import_with(text.as_bytes(), &whole), Ok(keys(&[("error", text)])));
     }
-    assert_eq!(
-        import_with(b"a=Gr\xf6\xdfe", &flattening("a.properties")),
-        Ok(keys(&[("a", "Größe")]))
-    );
 }
 
 #[test]
@@ -108,7 +104,6 @@ fn errors_name_the_line_and_the_slip() {
         ("a.json", &format!("{{\"a\": {deep}}}"), "128 levels"),
         ("a.toml", &format!("a = {deep}"), "128 levels"),
         ("a.json", "{\n\"a\"： 1}", "line 2: the full-width"),
-        ("a.json", r#"[{"key": "a", "value": "test"}]"#, "consul"),
         ("a.json", "[]", "no keys"),
         ("a.json", "{\"a\": [1,,]}", "line 1: "),
         ("a.json", "{,}", "line 1: "),
@@ -128,8 +123,8 @@ fn errors_name_the_line_and_the_slip() {
         ("a.properties", "a=1\n#---\na=2", "--document"),
         ("a.env", "A=1\nB=\"x\nC=1", "line 2: the closing quote"),
         ("a.env", "A=x\nand more", "line 2: expected NAME=value"),
-        ("-", "A=1\nMOTD=Note: closed", "--format env"),
-        ("README.md", "We are closed.", "not a set of keys"),
+        ("-", "A=1\nMOTD=Note: closed", "Add --format"),
+        ("README.md", "We are closed.", "--as-key"),
     ] {
         let error = import_with(
             text.as_bytes(),

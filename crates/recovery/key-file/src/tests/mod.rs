@@ -1,7 +1,8 @@
 mod formats;
-mod guesses;
 mod hostile;
+mod imports;
 mod model;
+mod readings;
 
 use super::{Nesting, Options, Syntax, Writer, read};
 use std::collections::BTreeMap;
@@ -13,6 +14,12 @@ fn import(file: &[u8], prefix: Option<&[u8]>) -> Result<Keys, String> {
     import_with(
         file,
         &Options {
+            name: if file.starts_with(b"{") {
+                "a.json"
+            } else {
+                "a.yaml"
+            }
+            .into(),
             prefix: prefix.map(Vec::from),
             ..Options::default()
         },
@@ -52,7 +59,7 @@ fn keys(pairs: &[(&str, &str)]) -> Keys {
 
 /// Returns keys and values made of pieces that mean something in JSON or YAML.
 fn random_keys(random: &mut SplitMix64) -> Keys {
-    let pieces = "a,a,on,010,\n,\n,\n,\r,\t, ,: , #,\",',\\,{,],---,|,&,ä,😀,\0,\u{85},\u{2028},\u{feff},\u{ffff},!!binary ";
+    let pieces = "a,a,on,010,\n,\n,\n,\r,\t, ,: , #,\",',\\,{,],---,|,&,ä,\u{a0},```,<<<<<<< ,😀,\0,\u{85},\u{2028},\u{feff},\u{ffff},!!binary ";
     let long = "k".repeat(600);
     let mut pieces: Vec<&[u8]> = pieces.split(',').map(str::as_bytes).collect();
     pieces.extend([long.as_bytes(), b"\xff"]);

@@ -74,7 +74,7 @@ async fn a_missing_slash_changes_no_neighbour() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn a_doubtful_file_writes_but_does_not_delete() -> anyhow::Result<()> {
+async fn a_prune_that_keeps_no_key_needs_a_flag() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await;
     std::fs::write(
         cluster.dir().join("keys.json"),
@@ -86,19 +86,98 @@ async fn a_doubtful_file_writes_but_does_not_delete() -> anyhow::Result<()> {
             &cluster,
             &format!("import keys.json --prefix=shop/ {flags}"),
             3,
-            "will not delete",
+            "--replace-all",
         )?;
     }
     assert_eq!(run(&cluster, "get --prefix shop/", 0, "")?, "shop/a\nkept\n");
-    for flags in ["--prefix=shop/", "--prefix=empty/ --prune"] {
+    script(
+        &cluster,
+        "import keys.json --prefix=empty/ --prune; import keys.json --prefix=shop/ --prune --replace-all",
+    );
+    let keys = run(&cluster, "get --prefix --keys-only ", 0, "")?;
+    assert_eq!(
+        Vec::from_iter(keys.split_whitespace()),
+        ["empty/code", "empty/message", "shop/code", "shop/message"]
+    );
+    Ok(())
+}
+
+/// Fault: a directory is imported in parts or with its leftovers, or something is written that nobody has reviewed.
+#[needs(etcd)]
+#[tokio::test]
+async fn a_directory_is_imported_as_it_was_reviewed() -> anyhow::Result<()> {
+    for server in [e2e_tests::server_binary(), etcd_binary()] {
+        let mut cluster = Setup::default().prepare(1);
+        cluster.members[0].set_binary(&server);
+        cluster.start_all();
+        cluster.wait_ready().await;
+        for (name, text) in [
+            ("repo/a.yaml", "a: 1\n"),
+            ("repo/a.yaml.orig", "a: 0\n"),
+            ("repo/README.md", "Settings\n"),
+            ("repo/.git/b.json", "{"),
+            ("repo/db/.env", "b=1\n"),
+            ("other/b.toml", "b = 1\n"),
+        ] {
+            let path = cluster.dir().join(name);
+            std::fs::create_dir_all(path.parent().unwrap())?;
+            std::fs::write(path, text)?;
+        }
         run(
             &cluster,
-            &format!("import keys.json {flags}"),
+            "import repo other/b.toml",
+            3,
+            "in both repo/db/.env and other/b.toml",
+        )?;
+        let import = "import repo --prefix=p/ --prune";
+        let review = || -> anyhow::Result<i64> {
+            script(&cluster, "del --prefix p/; put p/a 0; put p/old 0");
+            let output = run(
+                &cluster,
+                &format!("{import} --dry-run -w json"),
+                0,
+                "--if-revision",
+            )?;
+            let report: serde_json::Value = serde_json::from_str(output.lines().next().unwrap())?;
+            let keys = [("p/a", "change"), ("p/b", "create"), ("p/old", "delete")];
+            let keys = keys.map(|(key, action)| serde_json::json!({"key": key, "action": action}));
+            assert_eq!(report["keys"], serde_json::json!(keys));
+            Ok(report["revision"].as_i64().unwrap())
+        };
+        for write in [
+            "put p/a 1",
+            "put p/a 0",
+            "del p/a",
+            "put p/b 1",
+            "del p/old",
+            "put p/new 1",
+        ] {
+            let revision = review()?;
+            script(&cluster, write);
+            let before = run(&cluster, "get --prefix p/ -w json", 0, "")?;
+            let cause = format!("{:?} has changed", write.split(' ').nth(1).unwrap());
+            run(&cluster, &format!("{import} --if-revision={revision}"), 1, &cause)?;
+            assert_eq!(run(&cluster, "get --prefix p/ -w json", 0, "")?, before);
+        }
+        let revision = review()?;
+        script(&cluster, &format!("put q 1; compaction {}", revision + 1));
+        run(
+            &cluster,
+            &format!("{import} --if-revision={revision}"),
+            1,
+            "compacted",
+        )?;
+        let revision = review()?;
+        script(&cluster, &format!("put q 2; {import} --if-revision={revision}"));
+        assert_eq!(run(&cluster, "get --prefix p/", 0, "")?, "p/a\n1\np/b\n1\n");
+        run(
+            &cluster,
+            "get q -w json",
             0,
-            "Warning: the file looks like an error",
+            &format!("\"revision\":{}", revision + 2),
         )?;
     }
-    run(&cluster, "get empty/message", 0, "Not Found").map(drop)
+    Ok(())
 }
 
 #[needs(etcd)]

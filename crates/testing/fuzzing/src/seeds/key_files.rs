@@ -30,6 +30,10 @@ pub(super) fn json() -> Seeds {
             r#"{"quorate-prefix": "p/", "quorate-keys": {"a": "1", "!!binary /w==": "!!binary AA=="}}"#,
         ),
         (
+            "list",
+            r#"[{"key": "a", "value": 1.10, "lineNum": 1}, {"key": "", "comment": "c"}]"#,
+        ),
+        (
             "nested",
             "// c\n{\"v\": 1.10, /* c */ \"db\": {\"tls\": {}, \"hosts\": [{\"url\": \"\\u00e9\\n\"}, [null, true]]}}\n",
         ),
@@ -41,12 +45,13 @@ pub(super) fn json() -> Seeds {
 }
 
 pub(super) fn properties() -> Seeds {
-    let mut seeds = texts(&[(
-        "escapes",
-        "a=old\n! c\na = \"x\" # y\nb\\:c: 1,\\\n   2\nd \\ud83d\\ude00\\t\\\\\ne=\n",
-    )]);
-    seeds.push(("latin-1", b"#---\na=Gr\xf6\xdfe\n".to_vec()));
-    seeds
+    texts(&[
+        (
+            "escapes",
+            "a=old\n! c\na = \"x\" # y\nb\\:c: 1,\\\n   2\nd \\ud83d\\ude00\\t\\\\\ne=\n",
+        ),
+        ("banner", "a=1\n#---\n# c\n#---\nb=Größe\n"),
+    ])
 }
 
 pub(super) fn toml() -> Seeds {

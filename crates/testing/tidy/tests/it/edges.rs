@@ -349,6 +349,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
         &[
             "client",
             "config",
+            "document",
             "logging",
             "member",
             "membership",
@@ -364,6 +365,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
         "config",
         &[
             "archive",
+            "document",
             "gateway",
             "logging",
             "membership",
