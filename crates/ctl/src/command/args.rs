@@ -29,6 +29,16 @@ pub(crate) fn single<'a, T>(args: &'a [T], usage: &str) -> Result<&'a T> {
     }
 }
 
+/// Fails if an argument is empty, which usually comes from an unset shell variable.
+pub(crate) fn not_empty(argument: &str, what: &str) -> Result {
+    if argument.is_empty() {
+        return Err(Failure::arguments(format!(
+            "{what} is empty, as from an unset variable"
+        )));
+    }
+    Ok(())
+}
+
 /// Fails with the usage error if there are arguments.
 pub(crate) fn none<T>(args: &[T], usage: &str) -> Result {
     match args {

@@ -54,6 +54,42 @@ fn wrong_arguments_have_etcdctls_exit_codes() {
     check(&["--endpoints=nowhere", "get", "a"], 128, "invalid endpoint");
 }
 
+/// Fault: an unset variable, or a key with a space, selects other keys or gives an account to everyone.
+#[test]
+fn an_empty_or_surplus_argument_is_refused_before_any_request() {
+    // Two spaces, or one at the end, stand for an empty argument.
+    for (line, advice) in [
+        ("del --prefix ", "del --all"),
+        ("del --prefix --batch=5 ", "del --all"),
+        ("del --all a", "takes no argument"),
+        ("del a z", "--range"),
+        ("del --range a ", "--from-key"),
+        ("role grant-permission r read  --prefix", "--all"),
+        ("role grant-permission r read  --from-key", "--all"),
+        ("role grant-permission r read  z", "--all"),
+        ("role grant-permission r read a --all", "takes no key"),
+        ("user add root:", "--no-password"),
+        ("user add root --interactive=false", "empty password"),
+        (
+            "user add root --interactive=false --new-user-password=",
+            "empty password",
+        ),
+        ("user passwd root --interactive=false", "empty password"),
+        ("user add a:b --prefix=", "--all"),
+        ("user add a:b --read-prefix=shop", "You probably mean shop/"),
+        ("make-mirror --prefix= --prune 127.0.0.1:1", "leave out the flag"),
+        (
+            "make-mirror --prefix=a/ --dest-prefix= 127.0.0.1:1",
+            "--no-dest-prefix",
+        ),
+        ("lock  true", "is empty"),
+        ("elect  a", "is empty"),
+        ("import a.env --replace-all", "without --prune"),
+    ] {
+        check(&Vec::from_iter(line.split(' ')), 128, advice);
+    }
+}
+
 /// Fault: `watch` waits forever, and the other commands report a timeout without the address.
 #[test]
 fn an_unreachable_server_is_reported_with_its_address() {

@@ -15,9 +15,6 @@ pub fn run(flags: &Passwd, engines: Engines) -> Result {
         )));
     }
     let password = ctl::new_password("root", std::io::stdin().is_terminal())?;
-    if password.is_empty() {
-        return Err(Failure::arguments("empty password"));
-    }
     let hash = auth::password::hash(&password, auth::password::COST_DEFAULT).map_err(Failure::error)?;
     startup::data_dir::request_root_password(&flags.data_dir, hash, crate::source::now_ms())
         .map_err(Failure::error)?;

@@ -37,7 +37,9 @@ impl Access {
         for (prefix, kind) in writable.chain(readable.map(|prefix| (prefix, Type::Read))) {
             // An unset shell variable must not open all keys.
             if prefix.is_empty() {
-                return Err(Failure::arguments("the prefix is empty"));
+                return Err(Failure::arguments(
+                    "the prefix is empty. To open every key, use `role grant-permission --all`",
+                ));
             }
             if user == "root" {
                 return Err(Failure::arguments(
@@ -45,9 +47,10 @@ impl Access {
                 ));
             }
             if prefix.ends_with(char::is_alphanumeric) {
-                print_error!(
-                    "Warning: the prefix {prefix} has no final slash, so it also matches {prefix}-other/."
-                );
+                return Err(Failure::arguments(format!(
+                    "the prefix {prefix} has no final slash, so it would also open {prefix}-other/. You probably mean \
+                     {prefix}/. If not, grant it with `role grant-permission --prefix`"
+                )));
             }
             let key = Bytes::from(prefix.clone());
             permissions.push(Permission {

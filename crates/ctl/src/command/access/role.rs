@@ -91,6 +91,9 @@ pub struct Range {
     /// Apply to KEY and all keys after it
     #[arg(long)]
     from_key: bool,
+    /// Apply to every key in the store, instead of KEY
+    #[arg(long)]
+    all: bool,
 }
 
 pub async fn run(context: &Context, command: Command) -> Result {
@@ -121,9 +124,14 @@ pub async fn run(context: &Context, command: Command) -> Result {
         }
         Command::GrantPermission(flags) => {
             let (role, kind, keys) = match &flags.args[..] {
-                [role, kind, keys @ ..] if !keys.is_empty() => (role, kind, keys),
+                [role, kind, keys @ ..] if !keys.is_empty() || flags.all => (role, kind, keys),
                 _ => return Err(Failure::arguments(GRANT_USAGE)),
             };
+            if keys.first().is_some_and(String::is_empty) {
+                return Err(Failure::arguments(
+                    "the key is empty, as from an unset variable. To grant access to every key, use `--all` instead of a key",
+                ));
+            }
             let Some(kind) = Type::from_str_name(&kind.to_uppercase()) else {
                 return Err(Failure::arguments(format!("invalid permission type: {kind}")));
             };
@@ -143,7 +151,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
             let [role, keys @ ..] = &flags.args[..] else {
                 return Err(Failure::arguments(REVOKE_USAGE));
             };
-            let Some(shown) = keys.first() else {
+            let Some(shown) = keys.first().map(String::as_str).or(flags.all.then_some("")) else {
                 return Err(Failure::arguments(REVOKE_USAGE));
             };
             let (key, range_end) = flags.range(keys)?;
@@ -172,7 +180,15 @@ impl Range {
             ));
         }
         let everything = Bytes::from_static(&[0]);
-        let key = Bytes::from(keys[0].clone());
+        let key = match keys.first() {
+            Some(_) if self.all => {
+                return Err(Failure::arguments(
+                    "`--all` applies to every key, so it takes no key",
+                ));
+            }
+            Some(key) => Bytes::from(key.clone()),
+            None => return Ok((everything.clone(), everything)),
+        };
         if key.is_empty() {
             let open = self.prefix || self.from_key;
             return Ok((everything.clone(), if open { everything } else { Bytes::new() }));

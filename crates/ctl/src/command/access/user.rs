@@ -68,6 +68,9 @@ pub const PAGES: &[Page] = &[
     },
 ];
 
+const EMPTY_PASSWORD: &str = "empty password, with which anyone could log in. Choose one, or add a user who logs in only \
+    with a certificate with `user add --no-password`";
+
 #[derive(Subcommand, Debug)]
 pub enum Command {
     /// Add a user
@@ -138,6 +141,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
                 _ if no_password => (user.as_str(), String::new()),
                 _ if !new_user_password.is_empty() => (user.as_str(), new_user_password),
                 Some(("", _)) => return Err(Failure::arguments("empty user name is not allowed")),
+                Some((_, "")) => return Err(Failure::arguments(EMPTY_PASSWORD)),
                 Some((name, password)) => (name, password.to_owned()),
                 None => (user.as_str(), new_password(user, interactive)?),
             };
@@ -246,11 +250,14 @@ pub fn new_password(name: &str, interactive: bool) -> Result<String, report::Fai
         std::io::stdin()
             .read_line(&mut line)
             .map_err(report::Failure::io)?;
-        return Ok(piped_password(&line).to_owned());
+        return match piped_password(&line) {
+            "" => Err(report::Failure::arguments(EMPTY_PASSWORD)),
+            password => Ok(password.to_owned()),
+        };
     }
     let password = ask_password(&format!("Password of {name}: "))?;
     if password.is_empty() {
-        return Err(report::Failure::arguments("empty password"));
+        return Err(report::Failure::arguments(EMPTY_PASSWORD));
     }
     let again = ask_password(&format!("Type password of {name} again for confirmation: "))?;
     match password == again {

@@ -58,6 +58,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
 
 /// Fails if there are keys with the prefix. The test would delete them at the end.
 pub(super) async fn is_unused(client: &Client, prefix: &Bytes) -> Result {
+    super::args::not_empty(&String::from_utf8_lossy(prefix), "--prefix")?;
     let request = RangeRequest {
         key: prefix.clone(),
         range_end: prefix_end(prefix),
@@ -85,9 +86,10 @@ pub(super) async fn clean_up(client: &Client, prefix: &Bytes, compact: bool, def
     let deleted = match client.delete_range(request).await {
         Ok(deleted) => revision(&deleted.header),
         Err(error) => {
-            return print_line(format!(
+            print_line(format!(
                 "FAIL: Cleanup failed during key deletion: ERROR({error})"
-            ));
+            ))?;
+            return Err(Failure::silent(1));
         }
     };
     if compact {

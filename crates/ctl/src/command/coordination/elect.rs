@@ -49,6 +49,9 @@ pub struct Flags {
 }
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
+    if let Some(name) = flags.args.first() {
+        crate::command::args::not_empty(name, "the name of the election")?;
+    }
     match (&flags.args[..], flags.listen) {
         ([name], true) => observe(context, name).await,
         ([_], false) => Err(Failure::arguments("no proposal argument but -l not set")),

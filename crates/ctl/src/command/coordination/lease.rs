@@ -212,9 +212,8 @@ async fn keep_alive(context: &Context, id: i64, once: bool) -> Result {
     if context.printer.format == Format::Simple {
         print_line(format!("lease {id:016x} expired or revoked."))?;
     }
-    // As in etcdctl, the end of a lease that existed is the normal end of the command.
     match was_renewed {
-        true => Ok(()),
+        true => Err(Failure::error("the lease is lost, and its keys with it")),
         false => Err(Failure::connection(model::Rejection::LeaseNotFound)),
     }
 }

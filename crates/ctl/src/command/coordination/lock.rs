@@ -71,6 +71,8 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             "lock takes a lock name argument and an optional command to execute",
         ));
     };
+    // Its queue would be all keys that begin with a slash.
+    crate::command::args::not_empty(name, "the name of the lock")?;
     let ttl = if flags.ttl > 0 {
         flags.ttl
     } else {

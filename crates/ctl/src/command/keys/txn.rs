@@ -267,6 +267,22 @@ fn closing_quote(text: &str) -> Option<usize> {
 mod tests {
     use super::*;
 
+    /// Fault: the guards of `del` don't apply in a transaction.
+    #[test]
+    fn a_deletion_names_all_keys_or_a_range_explicitly() {
+        let range = |line| match parse_op(line).ok()?.request? {
+            Request::RequestDeleteRange(request) => Some([request.key, request.range_end].concat()),
+            _ => None,
+        };
+        for line in [r#"del "" --prefix"#, "del '' --prefix", "del a z"] {
+            assert_eq!(range(line), None, "{line}");
+        }
+        for line in ["del --all", r#"del "" --from-key"#] {
+            assert_eq!(range(line), Some(vec![0, 0]), "{line}");
+        }
+        assert_eq!(range("del a z --range"), Some(b"az".to_vec()));
+    }
+
     fn compare(line: &str) -> String {
         match parse_compare(line) {
             Err(failure) => failure.message.unwrap(),

@@ -3,7 +3,7 @@
 mod overlap;
 mod stale;
 
-use super::args::single;
+use super::args::{not_empty, single};
 use crate::context::{Context, credentials, identity, revision};
 use crate::exit::{Failure, Result};
 use crate::grammar::{parse_int, parse_size};
@@ -19,7 +19,7 @@ use client::pb::etcdserverpb::{
 use client::pb::mvccpb::event::EventType;
 use client::{Client, Outcome, Tls, outlast_outage};
 use overlap::{Side, overlaps};
-use stale::StaleKeys;
+use stale::{Policy, StaleKeys};
 use std::cell::Cell;
 use std::collections::HashSet;
 use std::time::Duration;
@@ -36,21 +36,24 @@ pub const PAGES: &[Page] = &[Page {
 #[derive(Args, Debug)]
 pub struct Flags {
     args: Vec<String>,
-    /// Copy only keys with this prefix
-    #[arg(long, default_value = "", hide_default_value = true)]
-    prefix: String,
+    /// Copy only keys with this prefix, instead of all keys
+    #[arg(long)]
+    prefix: Option<String>,
     /// Copy only changes from this revision on, 0 to copy all keys first
     #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     rev: i64,
-    /// During the initial sync, delete keys under the destination prefix that are not in the source
+    /// During the initial sync, delete keys under the destination prefix that are not in the source, or keep them with --prune=false
+    #[arg(value_name = "BOOL", hide_possible_values = true, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = ArgAction::Set)]
+    prune: Option<bool>,
+    /// Let --prune delete all keys under the destination prefix, if the source has none of them
     #[arg(long)]
-    prune: bool,
+    replace_all: bool,
     /// Maximum number of operations in one transaction
     #[arg(value_name = "NUMBER", long, default_value_t = 128, value_parser = parse_size)]
     max_txn_ops: usize,
     /// Prefix of the keys in the destination cluster
-    #[arg(value_name = "PREFIX", long, default_value = "", hide_default_value = true)]
-    dest_prefix: String,
+    #[arg(value_name = "PREFIX", long)]
+    dest_prefix: Option<String>,
     /// Remove the prefix in the destination cluster
     #[arg(long)]
     no_dest_prefix: bool,
@@ -88,16 +91,8 @@ const REPORT: Duration = Duration::from_secs(30);
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
     let destination = single(&flags.args, "make-mirror takes one destination argument")?;
-    if flags.no_dest_prefix && !flags.dest_prefix.is_empty() {
-        return Err(Failure::arguments(
-            "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one",
-        ));
-    }
-    if flags.prune && flags.rev > 1 {
-        return Err(Failure::arguments(
-            "`--prune` and `--rev` cannot be set at the same time, choose one",
-        ));
-    }
+    not_empty(destination, "the destination")?;
+    let policy = flags.policy()?;
     let identity = identity(&flags.dest_cert, &flags.dest_key)?;
     let secure = identity.is_some() || !flags.dest_cacert.is_empty() || !flags.dest_insecure_transport;
     let tls = secure.then(|| Tls {
@@ -119,21 +114,22 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             options.tls = tls;
         })
         .await?;
+    let prefix = Bytes::from(flags.prefix.unwrap_or_default());
     let mirror = Mirror {
         from: context.client_without_timeout().await?,
         to,
-        prefix: flags.prefix.clone().into(),
-        new_prefix: match (flags.no_dest_prefix, &*flags.dest_prefix) {
+        new_prefix: match (flags.no_dest_prefix, flags.dest_prefix) {
             (true, _) => Bytes::new(),
             // etcdctl drops the prefix if there is a start revision. Here it stays.
-            (false, "") => flags.prefix.clone().into(),
-            (false, new) => new.to_owned().into(),
+            (false, None) => prefix.clone(),
+            (false, Some(new)) => new.into(),
         },
+        prefix,
         ops_max: flags.max_txn_ops.max(1),
-        prune: flags.prune,
+        policy,
         total: Cell::new(0),
     };
-    if flags.prune && mirror.overlaps_itself().await? {
+    if policy.deletes() && mirror.overlaps_itself().await? {
         return Err(Failure::arguments(
             "`--prune` would delete original keys: source and destination are one cluster, and one prefix contains the \
              other. Correct the destination, or choose a separate `--dest-prefix`",
@@ -153,13 +149,48 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     }
 }
 
+impl Flags {
+    /// Checks the flags, and returns what becomes of stale keys.
+    fn policy(&self) -> Result<Policy> {
+        let prunes = self.prune == Some(true);
+        let refusal = if self.prefix.as_deref() == Some("") {
+            "`--prefix` is empty, as from an unset variable. To mirror every key, leave out the flag"
+        } else if self.dest_prefix.as_deref() == Some("") {
+            "`--dest-prefix` is empty, as from an unset variable. To keep the prefix, leave out the flag. To remove it, use \
+             `--no-dest-prefix`"
+        } else if self.no_dest_prefix && self.dest_prefix.is_some() {
+            "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one"
+        } else if prunes && self.rev > 1 {
+            "`--prune` and `--rev` cannot be set at the same time, choose one"
+        } else if self.replace_all && !prunes {
+            "`--replace-all` has no effect without `--prune`"
+        } else {
+            return Ok(match self.prune {
+                None => Policy::Refuse,
+                Some(false) => Policy::Keep,
+                Some(true) if self.replace_all => Policy::ReplaceAll,
+                Some(true) => Policy::Prune,
+            });
+        };
+        Err(Failure::arguments(refusal))
+    }
+}
+
+/// What one walk over the keys of the source does.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    /// Compares the names of the keys, and changes nothing.
+    Survey,
+    Copy,
+}
+
 struct Mirror {
     from: Client,
     to: Client,
     prefix: Bytes,
     new_prefix: Bytes,
     ops_max: usize,
-    prune: bool,
+    policy: Policy,
     total: Cell<u64>,
 }
 
@@ -212,38 +243,58 @@ impl Mirror {
 
     /// Copies all keys as of one revision. Returns the revision.
     async fn copy(&self) -> Result<i64> {
+        let mut at = 0;
+        if matches!(self.policy, Policy::Refuse | Policy::Prune) {
+            let mut stale = StaleKeys::new(&self.to, false);
+            at = self.walk(Pass::Survey, at, Some(&mut stale)).await?;
+            stale.check_policy(self.policy)?;
+        }
+        let mut stale = self.policy.deletes().then(|| StaleKeys::new(&self.to, true));
+        at = self.walk(Pass::Copy, at, stale.as_mut()).await?;
+        stale.inspect(StaleKeys::report);
+        Ok(at)
+    }
+
+    /// Reads the keys of the source at a revision, which is the current one for 0. Returns the revision.
+    async fn walk(&self, pass: Pass, mut at: i64, mut stale: Option<&mut StaleKeys<'_>>) -> Result<i64> {
         let (mut key, range_end) = self.range();
-        let (mut at, mut stale) = (0, StaleKeys::new(&self.to, self.prune));
         loop {
             let request = RangeRequest {
                 key: key.clone(),
                 range_end: range_end.clone(),
                 limit: PAGE,
                 revision: at,
+                keys_only: pass == Pass::Survey,
                 ..Default::default()
             };
             let page = outlast_outage(|| self.from.range(request.clone())).await?;
             if at == 0 {
                 at = revision(&page.header);
-                if self.prefix != self.new_prefix && !self.prefix.is_empty() {
-                    stale.protect(page.header.unwrap_or_default().cluster_id, self.prefix.clone());
-                }
             }
             // The least key is one zero byte.
             let first = self.rename(&key).max(Bytes::from_static(&[0]));
-            let mut copied = HashSet::new();
+            let mut expected = HashSet::new();
             for found in kv::key_values(&page.kvs)? {
                 key = [&found.key[..], &[0]].concat().into();
                 let put = self.put(&found.key, found.value);
-                copied.insert(put.key.clone());
-                self.execute(&mut vec![Request::RequestPut(put)]).await?;
+                expected.insert(put.key.clone());
+                if pass == Pass::Copy {
+                    self.execute(&mut vec![Request::RequestPut(put)]).await?;
+                }
+            }
+            if let Some(stale) = &mut stale {
+                if self.prefix != self.new_prefix && !self.prefix.is_empty() {
+                    stale.protect(page.header.unwrap_or_default().cluster_id, self.prefix.clone());
+                }
+                let end = match page.more {
+                    true => self.rename(&key),
+                    false => prefix_end(&self.new_prefix),
+                };
+                stale.check(first, end, &expected).await?;
             }
             if !page.more {
-                stale.check(first, prefix_end(&self.new_prefix), &copied).await?;
-                stale.report();
                 return Ok(at);
             }
-            stale.check(first, self.rename(&key), &copied).await?;
         }
     }
 

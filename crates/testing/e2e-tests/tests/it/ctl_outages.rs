@@ -149,7 +149,7 @@ async fn long_commands_survive_a_restart_and_log_in_again() {
 
 /// Fault: keys that were deleted while the tool did not run stay unnoticed, or keys are deleted without `--prune`.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_mirror_names_or_deletes_stale_keys() {
+async fn a_mirror_refuses_keeps_or_deletes_stale_keys() {
     let cluster = Cluster::start(1).await;
     let ctl = quoratectl(&cluster.endpoints());
     for key in ["a/2", "b/1", "b/3", "c"] {
@@ -166,11 +166,20 @@ async fn a_mirror_names_or_deletes_stale_keys() {
         ctl.ok(&["get", "--prefix", "--keys-only", ""])
             .replace("\n\n", " ")
     };
-    let text = mirror(&["--dest-prefix=b/"])
-        .prints("only in the destination: 2")
+    mirror(&["--dest-prefix=b/"])
+        .fails_with(1, r#"only in the destination: 2 ("b/1", "b/3")"#)
         .await;
-    assert!(text.contains("\"b/1\"") && text.contains("\"b/3\""), "{text}");
-    assert_eq!(keys(), "a/2 b/1 b/2 b/3 c ");
+    mirror(&["--dest-prefix=b/", "--prune"])
+        .fails_with(1, "--replace-all")
+        .await;
+    assert_eq!(keys(), "a/2 b/1 b/3 c ");
+    let keeping = mirror(&["--dest-prefix=b/", "--prune=false"]);
+    eventually(TIMEOUT, || async {
+        ensure!(keys() == "a/2 b/1 b/2 b/3 c ");
+        Ok(())
+    })
+    .await;
+    drop(keeping);
     mirror(&["--dest-prefix=b/", "--prune"])
         .prints("deleted in the destination: 2")
         .await;
@@ -180,6 +189,24 @@ async fn a_mirror_names_or_deletes_stale_keys() {
         .fails_with(128, "would delete original keys")
         .await;
     assert_eq!(keys(), "a/2 b/2 c ");
+    ctl.ok(&["put", "d/1", "value"]);
+    mirror(&["--dest-prefix=d/", "--prune", "--replace-all"])
+        .prints("deleted in the destination: 1")
+        .await;
+    assert_eq!(keys(), "a/2 b/2 c d/2 ");
+}
+
+/// Fault: `set -e` and `Restart=on-failure` don't notice a lost lease.
+#[tokio::test(flavor = "multi_thread")]
+async fn keep_alive_fails_when_its_lease_is_lost() {
+    let cluster = Cluster::start(1).await;
+    let ctl = quoratectl(&cluster.endpoints());
+    let granted = ctl.ok(&["lease", "grant", "10"]);
+    let id = granted.split(' ').nth(1).unwrap();
+    let keeper = Tool::start(&ctl, &["lease", "keep-alive", id]);
+    keeper.prints("keepalived").await;
+    ctl.ok(&["lease", "revoke", id]);
+    keeper.fails_with(1, "the lease is lost").await;
 }
 
 /// Fault: a write that has timed out is reported as a plain failure, although it is executed later.
