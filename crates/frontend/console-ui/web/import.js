@@ -17,8 +17,8 @@ const TYPING_PAUSE_MS = 300;
 const USE_COMMAND = 'Use "quoratectl import" instead.';
 /** These refusals have no code of their own. Ours are therefore formats, and tests of the server keep their wording. */
 const TOO_LARGE = /request (is|body) too large|larger than max|object larger than|length limit exceeded|too large for the/;
-const FORMATS = { '': 'Detect', json: 'JSON', yaml: 'YAML', toml: 'TOML', properties: 'Properties', env: '.env' };
-const LAYOUTS = { '': 'Not chosen', flatten: 'One key per leaf', whole: 'The whole file in one key' };
+const FORMATS = { '': 'From the file name', json: 'JSON', yaml: 'YAML', toml: 'TOML', properties: 'Properties', env: '.env' };
+const LAYOUTS = { '': 'One key per top-level name', flatten: 'One key per leaf', whole: 'The whole file in one key' };
 
 /**
  * @typedef {import('./rollback.js').Change} Change
@@ -36,6 +36,7 @@ export function importing(file, prefix) {
   /** The flags that the server has suggested. Their controls stay, so that a choice can be taken back. */
   const flags = new Set();
   const suggest = (text = '') => text.match(/--[a-z-]+/g)?.forEach((flag) => flags.add(flag));
+  let hasChosenLayout = false;
   /** @type {Plan} */
   let plan = {};
   /** @type {Promise<string>} */
@@ -82,10 +83,17 @@ export function importing(file, prefix) {
       document: Number(number),
       exact_prefix: Boolean(choices.exact),
     };
-    plan = await upload(request, signal).catch((failure) => {
-      suggest(failure.message);
-      throw refusal(failure);
-    });
+    const flattenIfNested = (/** @type {Error} */ failure) => {
+      if (hasChosenLayout || request.flatten || signal.aborted || !failure.message.includes('--flatten')) throw failure;
+      choices.layout = 'flatten';
+      return upload({ ...request, flatten: true }, signal);
+    };
+    plan = await upload(request, signal)
+      .catch(flattenIfNested)
+      .catch((failure) => {
+        suggest(failure.message);
+        throw refusal(failure);
+      });
     plan.notes?.forEach(suggest);
     const changes = (plan.changes ?? []).map(({ key, value = '', mod_revision: revision, before }, i) => ({
       key,
@@ -102,6 +110,7 @@ export function importing(file, prefix) {
     /** @type {(name: keyof typeof choices, value: string) => void} */
     const choose = (name, value) => {
       choices[name] = value;
+      hasChosenLayout ||= name === 'layout';
       refresh();
     };
     /** @type {(label: string, name: keyof typeof choices, options?: Record<string, string>) => unknown} */
@@ -116,9 +125,9 @@ export function importing(file, prefix) {
     return h(
       'div',
       { class: 'import-options' },
-      control('Prefix (ignored for Quorate exports)', 'prefix'),
+      control('Prefix', 'prefix'),
       control('Format', 'format', FORMATS),
-      (flags.has('--flatten') || flags.has('--as-key')) && control('Layout (--flatten or --as-key)', 'layout', LAYOUTS),
+      control('Layout (--flatten or --as-key)', 'layout', LAYOUTS),
       choices.layout === 'whole' && control('Key name', 'key'),
       flags.has('--document') && choices.layout !== 'whole' && control('Document number', 'document'),
       flags.has('--exact-prefix') && h('label', { class: 'check' }, exact, 'Use this exact prefix'),

@@ -12,17 +12,15 @@ const PART_LENGTH = 400_000;
  */
 
 /**
- * Returns the parts of a file, or nothing unless it is a JSON object.
+ * Returns the parts of a file, or nothing unless it is a JSON object in UTF-8.
  * @param {File} file
  * @returns {Promise<string[]>}
  */
 export async function split(file) {
   const bytes = new Uint8Array(await file.arrayBuffer());
-  // PowerShell writes redirected output as UTF-16.
-  const encoding = { 0xfffe: 'utf-16le', 0xfeff: 'utf-16be' }[(bytes[0] << 8) | bytes[1]] ?? 'utf-8';
   let text, object;
   try {
-    text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
     object = JSON.parse(text);
   } catch {
     return [];
@@ -38,12 +36,13 @@ export async function split(file) {
 
 /**
  * Splits the output of `get -w json`. The server still has to see whether keys or all values are missing.
- * @param {{ kvs: { key?: string, value?: string }[], more?: boolean, count?: number }} response
+ * @param {{ kvs: { key?: string, value?: string }[], more?: boolean, count?: number, exported_prefix?: string }} response
  */
-function splitResponse({ kvs, more = false, count = 0 }) {
+function splitResponse({ kvs, more = false, count = 0, exported_prefix: prefix }) {
   const empty = kvs.some((kv) => typeof kv?.value === 'string') ? '' : undefined;
   const entries = kvs.map((kv) => ({ name: String(kv?.key), source: JSON.stringify({ ...kv, value: kv?.value ?? empty }) }));
-  return groups(entries).map((group) => `{"more":${more || count > kvs.length},"kvs":[${group}]}`);
+  const rest = JSON.stringify({ more: more || count > kvs.length, exported_prefix: prefix }).slice(1);
+  return groups(entries).map((group) => `{"kvs":[${group}],${rest}`);
 }
 
 /** @param {Entry} member */

@@ -31,7 +31,7 @@ async function eachPart(prefix, options, signal, receive) {
   }
 }
 
-/** Saves the keys under the prefix that have no lease. The file has the format of `quoratectl get --prefix -w json`. */
+/** Saves the keys under the prefix that have no lease. The file is like that of `quoratectl get -w json`, plus the prefix. */
 export async function exportKeys(prefix) {
   const parts = [];
   let [keys, leased, length] = [0, 0, 0];
@@ -59,7 +59,7 @@ export async function exportKeys(prefix) {
     announce(`Not exported: ${failure.message}`, true);
     return;
   }
-  const text = [`{"header":{"revision":"${at}"},"kvs":[\n`, ...parts, `\n],"count":"${keys}"}\n`];
+  const text = [`{"header":{"revision":"${at}"},"exported_prefix":"${prefix}","kvs":[\n`, ...parts, `\n],"count":"${keys}"}\n`];
   download(fileName(prefix, 'json'), text, 'application/json');
   const skipped = leased > 0 ? ` Skipped ${plural(leased, 'key')} with a lease.` : '';
   announce(`Exported ${plural(keys, 'key')} at revision ${count(at)}.${skipped}`);

@@ -6,6 +6,7 @@ mod attribution;
 mod cluster;
 mod configuration;
 mod editing;
+mod imports;
 mod key_tree;
 mod local;
 mod logins;

@@ -83,7 +83,7 @@ async fn files_are_previewed_imported_and_undone() {
     wait_for_match(&mut tab, "dialog [role=alert]", "line 2").await;
     close_dialog(&mut tab).await;
 
-    // Each field appears only after a message has named its flag.
+    // The field for the document appears only after a message has named its flag.
     choose_file(&mut tab, "app.yml", "a: 1\n---\ndb:\n  pool: 5\n").await;
     for (field, value) in [("document", "2"), ("layout", "flatten"), ("prefix", "new/")] {
         tab.fill(&format!("dialog [name={field}]"), value).await;
