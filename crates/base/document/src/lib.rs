@@ -38,7 +38,6 @@ pub use {
     lines::{beginnings, first_line},
     options::{Layout, Options},
     path::{Path, Step},
-    read::{read, start},
+    read::{check_conflicts, find_slip, read, start},
     sink::{Concern, Leaf, Sink, State, Warning},
-    slips::{check_conflicts, find_slip},
 };

@@ -3,10 +3,11 @@
 use crate::diagnosis::{at_line, explain};
 use crate::format::Format;
 use crate::lines::beginnings;
+use crate::options::{Layout, Options};
 use crate::sink::{Concern, Sink, State};
 use crate::slips::{self, CONFLICT, HIDDEN_VALUE};
 use crate::{env, json, properties, toml, yaml};
-use std::io::{BufRead, Result, Seek};
+use std::io::{BufRead, Error, Result, Seek};
 
 /// Reads a whole text, which has no byte order mark. An error names its line.
 pub fn read(text: &mut (impl BufRead + Seek), format: Format, sink: &mut dyn Sink) -> Result<()> {
@@ -55,6 +56,28 @@ fn find_hidden_values(text: &mut dyn BufRead, numbers: &[u64], state: &mut State
             );
         }
     }
+}
+
+/// Returns the first slip in YAML that another parser reads, whether or not it is valid.
+pub fn find_slip(yaml: &str) -> Option<Error> {
+    let mut state = State::new(Options {
+        layout: Layout::Tree,
+        document: None,
+        value_bytes_max: 2 * yaml.len() + (1 << 20),
+        held_bytes_max: 16 << 20,
+        total_bytes_max: 16 << 20,
+    });
+    let is_valid = yaml::check(&mut yaml.as_bytes(), &mut state).is_ok();
+    let found = slips::in_yaml(&mut yaml.as_bytes(), &state.quoted_lines).or_else(|| {
+        let (at, line) = beginnings(&mut yaml.as_bytes()).find(|(at, _)| !is_valid && *at == state.line)?;
+        Some((at, slips::in_invalid_yaml(&line)?))
+    });
+    found.map(|(at, slip)| at_line(at, slip))
+}
+
+/// Fails if a file of any kind has a git conflict.
+pub fn check_conflicts(text: &mut dyn BufRead) -> Result<()> {
+    slips::conflict(text).map_or(Ok(()), |at| Err(at_line(at, CONFLICT)))
 }
 
 /// Returns the text from its beginning.

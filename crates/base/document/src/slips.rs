@@ -2,13 +2,9 @@
 //!
 //! It looks only at the beginning of a line, up to the value, where these characters are never meant as text.
 
-use crate::diagnosis::at_line;
 use crate::format::is_word;
 use crate::lines::beginnings;
-use crate::options::{Layout, Options};
-use crate::sink::State;
-use crate::yaml;
-use std::io::{BufRead, Error};
+use std::io::BufRead;
 use std::ops::RangeInclusive;
 
 pub(crate) const CONFLICT: &str = "this is a git conflict marker; resolve the conflict first";
@@ -68,23 +64,6 @@ pub(crate) fn in_yaml(text: &mut dyn BufRead, quoted: &[RangeInclusive<u64>]) ->
     })
 }
 
-/// Returns the first slip in YAML that another parser reads, whether or not it is valid.
-pub fn find_slip(yaml: &str) -> Option<Error> {
-    let mut state = State::new(Options {
-        layout: Layout::Tree,
-        document: None,
-        value_bytes_max: 2 * yaml.len() + (1 << 20),
-        held_bytes_max: 16 << 20,
-        total_bytes_max: 16 << 20,
-    });
-    let is_valid = yaml::check(&mut yaml.as_bytes(), &mut state).is_ok();
-    let found = in_yaml(&mut yaml.as_bytes(), &state.quoted_lines).or_else(|| {
-        let (at, line) = beginnings(&mut yaml.as_bytes()).find(|(at, _)| !is_valid && *at == state.line)?;
-        Some((at, in_invalid_yaml(&line)?))
-    });
-    found.map(|(at, slip)| at_line(at, slip))
-}
-
 pub(crate) fn is_conflict_marker(line: &str) -> bool {
     ["<<<<<<<", ">>>>>>>", "|||||||"].contains(&line.split(' ').next().unwrap_or_default())
 }
@@ -94,11 +73,6 @@ pub(crate) fn conflict(text: &mut dyn BufRead) -> Option<u64> {
     let mut markers = beginnings(text).filter(|(_, line)| is_conflict_marker(line));
     let (at, _) = markers.find(|(_, line)| line.starts_with('<'))?;
     markers.any(|(_, line)| line.starts_with('>')).then_some(at)
-}
-
-/// Fails if a file of any kind has a git conflict.
-pub fn check_conflicts(text: &mut dyn BufRead) -> std::io::Result<()> {
-    conflict(text).map_or(Ok(()), |at| Err(at_line(at, CONFLICT)))
 }
 
 pub(crate) fn has_full_width_separator(line: &str) -> bool {

@@ -380,7 +380,7 @@ mod tests {
             panic!();
         };
         assert_eq!((&get.range_end[..], get.limit), (&b"l"[..], 3));
-        let Ok(Request::RequestDeleteRange(delete)) = op("del a b") else {
+        let Ok(Request::RequestDeleteRange(delete)) = op("del a b --range") else {
             panic!();
         };
         assert_eq!(&delete.range_end[..], b"b");

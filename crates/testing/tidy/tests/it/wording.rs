@@ -145,9 +145,9 @@ const FORMATS: &[(&str, &str)] = &[
     ("add --exact-prefix", "recovery/key-file/src/contents.rs"),
     ("add --exact-prefix", "recovery/key-file/src/joints.rs"),
     ("add --exact-prefix", "recovery/restore-prefix/src/neighbours.rs"),
-    ("add --as-key", "recovery/key-file/src/contents.rs"),
     ("with --document", "base/document/src/options.rs"),
-    ("add --flatten", "recovery/key-file/src/json.rs"),
+    // It flattens a file whose refusal names this flag.
+    ("Add --flatten", "base/document/src/options.rs"),
     // scripts/long-run waits for these.
     ("found corrupt files", "recovery/startup/src/start/repairs.rs"),
     ("repaired this member", "recovery/startup/src/start/repairs.rs"),
