@@ -6,7 +6,7 @@ use crate::claims::lock_name;
 use model::KeyRange;
 use model::pb::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use model::pb::etcdserverpb::request_op::Request as Op;
-use model::pb::etcdserverpb::{Compare, TxnRequest};
+use model::pb::etcdserverpb::{Compare, RequestOp, TxnRequest};
 use model::pb::quorate::attribution::v1::leased_key::Origin;
 use seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
@@ -49,9 +49,12 @@ impl Origins {
         {
             return;
         }
-        let origin = match txn.failure.first().and_then(|op| op.request.as_ref()) {
-            Some(Op::RequestRange(read)) if read.key == put.key => Origin::Campaign,
-            _ => Origin::Unknown,
+        let reads_key =
+            |op: &RequestOp| matches!(&op.request, Some(Op::RequestRange(read)) if read.key == put.key);
+        let origin = if txn.failure.iter().any(reads_key) {
+            Origin::Campaign
+        } else {
+            Origin::Unknown
         };
         // A commit is skipped unless a key has gained or lost a lease, which the other branch need not cause.
         if self.conditional.len() >= CONDITIONAL_MAX {

@@ -2,7 +2,7 @@
 
 use attribution::pb::leased_key::Origin;
 use attribution::{Ledger, Limits};
-use lease::lock::Queue;
+use lease::lock::{Attempt, Queue};
 use model::pb::etcdserverpb::TxnRequest;
 use model::{Command, EventKind, LeaseId, Request, Revision, encode_key_value};
 use mvcc::{KeyChange, RevisionChanges};
@@ -17,10 +17,14 @@ fn creation(random: &mut SplitMix64, queue: &Queue, lease: LeaseId) -> (Request,
         success: campaign.success[..1].to_vec(),
         ..Default::default()
     };
-    match random.below(4) {
+    match random.below(5) {
         0 => (Request::Txn(campaign), Origin::Campaign),
         1 => (Request::Put(Default::default()), Origin::Registration),
         2 => (Request::Txn(only_put), Origin::Registration),
+        3 => {
+            let service = Attempt::new(queue.clone(), lease, Some("value".into()));
+            (Request::Txn(service.request()), Origin::Campaign)
+        }
         _ => {
             let compare = campaign.compare;
             (Request::Txn(TxnRequest { compare, ..only_put }), Origin::Unknown)

@@ -124,7 +124,8 @@ async fn users_roles_and_members_are_changed_with_a_confirmation() {
         .await;
     tab.fill("dialog [name=role]", "learner").await;
     // Members refuse this until they have been connected for five seconds.
-    let add = "document.querySelector('dialog .primary')?.click(), document.body.innerText.includes('was added. Start')";
+    let add =
+        "document.querySelector('dialog .primary')?.click(), document.body.innerText.includes('Copy flags')";
     tab.wait_for(add).await;
     tab.wait_for_text(&format!("new={peer_url}")).await;
     tab.click("dialog button", "Close").await;

@@ -139,7 +139,10 @@ async fn load_ranks_leases_logins_and_keys_without_a_slash() {
     tab.open(&address(&cluster.members[0], "load")).await;
     tab.click("button", "Since startup").await;
     let prefixes = "[aria-label='Top prefixes'] td:first-child";
-    wait_for_all(&mut tab, prefixes, &["session:", "All keys", "config/web/"]).await;
+    wait_for_match(&mut tab, prefixes, "^All keys$").await;
+    let ranked = texts(&mut tab, prefixes).await;
+    assert_eq!(ranked[0], "session:");
+    assert!(!ranked[1..].iter().any(|name| name.starts_with("session:")));
     let largest = "[aria-label='Largest prefixes']";
     wait_for_match(&mut tab, largest, "config/ 1 ").await;
     client.delete("config/web/timeout", None).await.unwrap();
