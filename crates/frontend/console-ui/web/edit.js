@@ -39,18 +39,6 @@ export async function remove(key, revision) {
 }
 
 /**
- * Deletes the key of a lock or election, if it is still the one that was created at this revision. A leader may have
- * changed its value since. Returns whether it did.
- */
-export async function removeClaim(key, createRevision) {
-  const response = await api.write('kv/txn', {
-    compare: [{ key, target: 'CREATE', result: 'EQUAL', create_revision: createRevision }],
-    success: [{ request_delete_range: { key } }],
-  });
-  return Boolean(response.succeeded);
-}
-
-/**
  * Carries out many writes as one change, in several transactions. Leaves out keys that do not have their revision any more.
  * A failure has the number of `keys` in its transaction.
  * @param {Write[]} writes
