@@ -16,6 +16,7 @@ use crate::bugs::WatchBug;
 use crate::error::is_token_rejection;
 use crate::{Error, Result};
 use bytes::Bytes;
+use model::pb::etcdserverpb::watch_create_request::FilterType;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchResponse};
 use prost::Message;
@@ -412,11 +413,15 @@ impl Multiplexer {
         if (due.is_blocked || is_owed) && stream.takes_ids && stream.progress.is_reliable() {
             self.swap_future_watchers();
         }
-        if due.ping && self.stream.creating.is_empty() {
-            // Every server answers this, and all recent ones reject it before they check permissions.
+        if due.ping
+            && self.stream.creating.is_empty()
+            && let Some(watch) = self.watches.values().find(|watch| watch.is_live())
+        {
+            // An ordinary watch that gets no events, and is canceled once it is confirmed. A server would answer an
+            // invalid one too, but before 3.5.24, etcd takes a negative revision as the position of all its watchers.
             let request = WatchCreateRequest {
-                key: Bytes::from_static(&[0]),
-                start_revision: -1,
+                key: watch.cursor.request.key.clone(),
+                filters: vec![FilterType::Noput.into(), FilterType::Nodelete.into()],
                 ..WatchCreateRequest::default()
             };
             self.stream.create(Purpose::Ping, request);

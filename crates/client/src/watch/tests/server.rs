@@ -107,7 +107,11 @@ impl Server {
     fn create(&mut self, request: &WatchCreateRequest, revision: i64) {
         let (mut confirmation, start) = (response(-1, revision), request.start_revision);
         confirmation.created = true;
-        if start < 0 || !self.has_valid_token {
+        assert!(
+            start >= 0,
+            "older etcd servers would skip the events of other clients"
+        );
+        if !self.has_valid_token {
             confirmation.canceled = true;
             confirmation.cancel_reason = model::Rejection::InvalidAuthToken.message().to_owned();
         } else {
@@ -117,8 +121,13 @@ impl Server {
             };
             self.next_id += 1;
             let next = if start == 0 { revision + 1 } else { start };
-            self.watchers
-                .insert(confirmation.watch_id, (request.key[0], next, start));
+            // No revision changes this key.
+            let key = if request.filters.is_empty() {
+                request.key[0]
+            } else {
+                u8::MAX
+            };
+            self.watchers.insert(confirmation.watch_id, (key, next, start));
         }
         self.control.push_back(confirmation);
     }
