@@ -8,7 +8,6 @@ use crate::{Client, Error, Link, Result, is_resumable};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -80,7 +79,7 @@ impl<Q: Send + 'static, A: Send + 'static> Duplex<Q, A> {
         let noted = Arc::clone(&has_data);
         let transport = link
             .direct()
-            .map_response(move |response: http::Response<Incoming>| {
+            .map_response(move |response: http::Response<Body>| {
                 response.map(|body| {
                     Body::new(body.map_frame(move |frame| {
                         noted.store(true, Ordering::Relaxed);

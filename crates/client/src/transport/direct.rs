@@ -7,7 +7,7 @@ use super::connection::{CONNECTION_WINDOW, Dialer, ping_interval, user_agent};
 use crate::Options;
 use futures::future::{BoxFuture, FutureExt, Shared};
 use http::header::USER_AGENT;
-use http::{HeaderValue, Request, Response, Uri};
+use http::{HeaderValue, Request, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -89,6 +89,30 @@ impl DirectChannel {
             _ => Err(last.insert(self.0.target.clone().start()).clone()),
         }
     }
+
+    /// After a GOAWAY, a connection that still has streams looks open until it hands a request back. That request then
+    /// goes over a new connection.
+    async fn send(&self, mut request: Request<Body>) -> Result<Response<Incoming>, TransportError> {
+        // This error tells that nothing was sent.
+        let unsent = |error: Box<dyn Error + Send + Sync>| TransportError(ConnectError(error).into());
+        let mut is_first = true;
+        loop {
+            let mut sender = match self.sender() {
+                Ok(sender) => sender,
+                Err(attempt) => attempt.await.map_err(|error| unsent(error.into()))?,
+            };
+            let mut failure = match sender.try_send_request(request).await {
+                Ok(response) => return Ok(response),
+                Err(failure) => failure,
+            };
+            request = match failure.take_message() {
+                Some(request) if is_first => request,
+                Some(_) => return Err(unsent(failure.into_error().into())),
+                None => return Err(TransportError(failure.into_error().into())),
+            };
+            is_first = false;
+        }
+    }
 }
 
 impl Target {
@@ -126,31 +150,27 @@ impl Target {
 }
 
 impl tower::Service<Request<Body>> for DirectChannel {
-    type Response = Response<Incoming>;
+    type Response = Response<Body>;
     type Error = TransportError;
-    type Future = BoxFuture<'static, Result<Response<Incoming>, TransportError>>;
+    type Future = BoxFuture<'static, Result<Response<Body>, TransportError>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), TransportError>> {
         Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        if let Err(error) = self.0.target.address(&mut request) {
-            return std::future::ready(Err(error)).boxed();
-        }
-        let failed = |error: hyper::Error| TransportError(error.into());
-        // This error tells that nothing was sent.
-        let unsent = |error: Box<dyn Error + Send + Sync>| TransportError(ConnectError(error).into());
-        match self.sender() {
-            Ok(mut sender) => sender
-                .send_request(request)
-                .map(move |result| result.map_err(failed))
-                .boxed(),
-            Err(attempt) => Box::pin(async move {
-                let mut sender = attempt.await.map_err(|error| unsent(error.into()))?;
-                sender.ready().await.map_err(|error| unsent(error.into()))?;
-                sender.send_request(request).await.map_err(failed)
-            }),
-        }
+        let channel = self.clone();
+        Box::pin(async move {
+            channel.0.target.address(&mut request)?;
+            channel.send(request).await.map(without_error_page)
+        })
+    }
+}
+
+/// Drops the page that a proxy sends with a status such as 502. tonic would fail to decode it, instead of mapping the status.
+fn without_error_page(response: Response<Incoming>) -> Response<Body> {
+    match response.status() {
+        StatusCode::OK => response.map(Body::new),
+        _ => response.map(|_| Body::empty()),
     }
 }

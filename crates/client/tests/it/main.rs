@@ -3,5 +3,6 @@
 mod calls;
 mod failover;
 mod late_frames;
+mod proxies;
 mod server;
 mod streams;
