@@ -6,11 +6,13 @@ use crate::go;
 use crate::output::{print_line, write_out};
 use crate::print::{Format, Printer, Report};
 use client::pb::etcdserverpb::{Member, MemberListRequest, ResponseHeader};
-use client::{Client, Options, Tls};
+use client::{Client, ConnectionFailure, Options, Tls};
 use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+/// Pause between attempts to connect.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Default timeout for each call of a command that moves many keys.
 const BULK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Largest page of keys that such a command accepts by default. It asks again for fewer keys.
@@ -184,22 +186,40 @@ impl Context {
             endpoints,
             ..self.options.clone()
         };
-        let client = match purpose {
-            Purpose::Any => Client::connect(options).await?,
-            Purpose::Bulk => Client::connect(bulk_options(options)).await?,
-            Purpose::Status => Client::connect_for_status(options).await?,
-        };
+        let client = self.await_member(&options, purpose).await?;
         let client = client.with_timeout(Some(self.timeout));
         self.set_last_client(&client);
         Ok(client)
+    }
+
+    /// Waits for an endpoint to listen, as long as etcdctl does. Start scripts run their first command right after the server.
+    async fn await_member(&self, options: &Options, purpose: Purpose) -> client::Result<Client> {
+        let patience = match options.credentials {
+            Some(_) => options.dial_timeout,
+            None => self.timeout,
+        };
+        let began = Instant::now();
+        loop {
+            let connected = match purpose {
+                Purpose::Any => Client::connect(options.clone()).await,
+                Purpose::Bulk => Client::connect(bulk_options(options.clone())).await,
+                Purpose::Status => Client::connect_for_status(options.clone()).await,
+            };
+            match connected {
+                Err(error) if may_be_starting(&error) && began.elapsed() < patience => {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                connected => return connected,
+            }
+        }
     }
 
     /// Connects to another cluster with changed options. Calls have no timeout.
     pub async fn client_with(&self, change: impl FnOnce(&mut Options)) -> Result<Client> {
         let mut options = self.options.clone();
         change(&mut options);
-        let client = Client::connect(options).await.map_err(connect_failure)?;
-        Ok(client.with_timeout(None))
+        let client = self.await_member(&options, Purpose::Any).await;
+        Ok(client.map_err(connect_failure)?.with_timeout(None))
     }
 
     /// Returns the endpoints of the flag, or with `--cluster` those of all members.
@@ -270,6 +290,16 @@ async fn discovered(global: &Global) -> Result<Vec<String>> {
         }
     }
     Ok(endpoints)
+}
+
+/// Returns whether no endpoint has accepted a connection, for a reason that waiting can cure.
+fn may_be_starting(error: &client::Error) -> bool {
+    use ConnectionFailure::{CertificateRejected, CertificateRequired, ServerLacksTls, UntrustedServer};
+    let is_misconfigured = matches!(
+        error.connection_failure(),
+        Some(ServerLacksTls | CertificateRequired | CertificateRejected | UntrustedServer)
+    );
+    matches!(error, client::Error::Unreachable(_)) && !is_misconfigured
 }
 
 fn bulk_options(mut options: Options) -> Options {

@@ -308,6 +308,14 @@ pub(crate) fn parse_positive_ttl(text: &str) -> Result<u32, String> {
     seconds.ok_or_else(|| format!("the TTL must be between 1 and {} seconds", u32::MAX))
 }
 
+/// Parses a decimal number of seconds, or a duration.
+pub(crate) fn parse_seconds(text: &str) -> Result<Duration, String> {
+    match text.parse() {
+        Ok(seconds) => Ok(Duration::from_secs(seconds)),
+        Err(_) => go::parse_duration(text),
+    }
+}
+
 /// Parses a timeout. A negative one means 0.
 pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
     match text.strip_prefix('-').map(go::parse_duration) {

@@ -14,6 +14,11 @@ impl Mutex {
         Ok(Mutex(Holder::acquire(session, name, None).await?))
     }
 
+    /// Like [`Mutex::lock`], but returns `None` instead of waiting for another client.
+    pub async fn try_lock(session: &Session, name: &str) -> Result<Option<Mutex>> {
+        Ok(Holder::try_acquire(session, name).await?.map(Mutex))
+    }
+
     /// Returns the key of the holder.
     pub fn key(&self) -> &Bytes {
         &self.0.entry.key

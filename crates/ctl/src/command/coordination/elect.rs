@@ -81,7 +81,11 @@ async fn observe(context: &Context, name: &str) -> Result {
 }
 
 async fn campaign(context: &Context, name: &str, proposal: &str, ttl: i64) -> Result {
-    let (session, mut signals) = turn::begin(context, if ttl > 0 { ttl } else { SESSION_TTL }).await?;
+    let (session, mut signals) = turn::begin(
+        &context.client_without_timeout().await?,
+        if ttl > 0 { ttl } else { SESSION_TTL },
+    )
+    .await?;
     let proposal = proposal.to_owned().into();
     let election = tokio::select! {
         election = wait_for_turn(&session, name, Election::campaign(&session, name, proposal)) => election?,

@@ -5,8 +5,8 @@ use super::turn::{self, hold, wait_for_turn};
 use crate::command::child_input;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use crate::go::io_error;
-use crate::grammar::parse_ttl;
+use crate::go::{io_error, quote};
+use crate::grammar::{parse_seconds, parse_ttl};
 use crate::job::{self, Event, Job, Signals, Supervisor};
 use crate::manual::Page;
 use clap::Args;
@@ -16,7 +16,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -33,12 +33,18 @@ pub const PAGES: &[Page] = &[Page {
             "Run a backup on only one machine at a time",
             "quoratectl lock backup ./backup.sh",
         ),
+        (
+            "Skip a job that is already running elsewhere",
+            "quoratectl lock --timeout 0 nightly ./report.sh",
+        ),
         ("Hold a lock until Ctrl-C", "quoratectl lock maintenance"),
     ],
 }];
 
 /// Longest time between SIGTERM and SIGKILL. It is a tenth of a shorter TTL.
 const GRACE_MAX: Duration = Duration::from_secs(2);
+/// The exit status if `--timeout` has passed: `EX_TEMPFAIL` of sysexits.h, which no other failure of this program has.
+const TAKEN: u8 = 75;
 const LOST: &str = "session expired: the lock is lost";
 
 #[derive(Args, Debug)]
@@ -47,6 +53,9 @@ pub struct Flags {
     /// Time before the lock is released if this client disappears, in seconds or with a unit
     #[arg(value_name = "TTL", long, default_value_t = 10, value_parser = parse_ttl)]
     ttl: i64,
+    /// Exit with status 75 if the lock is still taken after this time, in seconds or with a unit. 0 tries once
+    #[arg(value_name = "DURATION", long, value_parser = parse_seconds)]
+    timeout: Option<Duration>,
     /// Forward standard input to the command
     #[arg(long)]
     stdin: bool,
@@ -79,10 +88,21 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         turn::SESSION_TTL
     };
     let job = flags.supervisor.map(Job::new).transpose().map_err(Failure::io)?;
-    let (session, mut signals) = turn::begin(context, ttl).await?;
+    let patience = Patience {
+        began: Instant::now(),
+        for_lock: flags.timeout,
+        for_call: context.timeout,
+    };
+    let client = context.client_without_timeout().await?;
+    let (session, mut signals) = patience.answer(turn::begin(&client, ttl)).await??;
     let mutex = tokio::select! {
-        mutex = wait_for_turn(&session, name, Mutex::lock(&session, name)) => mutex?,
+        mutex = wait_for_turn(&session, name, patience.acquire(&session, name)) => mutex?,
         _ = signals.next() => return turn::cancel(context, session).await,
+    };
+    let Some(mutex) = mutex else {
+        turn::leave(context, session).await;
+        let message = format!("the lock {} is taken", quote(name.as_bytes()));
+        return Err(Failure::with_code(TAKEN, message));
     };
     if let Some((job, program)) = job.zip(command.first()) {
         let locked = LockedJob {
@@ -102,6 +122,39 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         () = mutex.lost() => return Err(Loss::note(&session, Duration::ZERO).explain(LOST).await),
     }
     Ok(mutex.unlock().await?)
+}
+
+/// How long the command waits.
+struct Patience {
+    began: Instant,
+    /// `None` for no limit.
+    for_lock: Option<Duration>,
+    for_call: Duration,
+}
+
+impl Patience {
+    /// Waits for the cluster. An outage is an ordinary error, because it doesn't show that anyone else runs the job.
+    async fn answer<T>(&self, call: impl Future<Output = T>) -> client::Result<T> {
+        let limit = self.left().max(self.for_call);
+        let answer = tokio::time::timeout(limit, call).await;
+        answer.map_err(|_| client::Error::Timeout)
+    }
+
+    /// Returns `None` if the lock is still taken when the time is up.
+    async fn acquire(&self, session: &Session, name: &str) -> client::Result<Option<Mutex>> {
+        if self.for_lock != Some(Duration::ZERO) {
+            let waiting = tokio::time::timeout(self.left(), Mutex::lock(session, name));
+            if let Ok(mutex) = waiting.await {
+                return mutex.map(Some);
+            }
+        }
+        self.answer(Mutex::try_lock(session, name)).await?
+    }
+
+    fn left(&self) -> Duration {
+        let left = |limit: Duration| limit.saturating_sub(self.began.elapsed());
+        self.for_lock.map_or(Duration::MAX, left)
+    }
 }
 
 /// A job that must not outlast a lock.

@@ -8,7 +8,7 @@ use crate::job::Signals;
 use crate::print::Report;
 use bytes::Bytes;
 use client::pb::etcdserverpb::RangeRequest;
-use client::{Session, outlast_outage};
+use client::{Client, Session, outlast_outage};
 use lease::lock::{self, Queue};
 use model::LeaseId;
 use std::convert::Infallible;
@@ -21,11 +21,10 @@ pub(super) const SESSION_TTL: i64 = 60;
 const NOTICE_DELAY: Duration = Duration::from_millis(300);
 
 /// Begins a session. From then on, SIGINT and SIGTERM are left to the caller.
-pub(super) async fn begin(context: &Context, ttl: i64) -> Result<(Session, Signals)> {
-    let client = context.client_without_timeout().await?;
+pub(super) async fn begin(client: &Client, ttl: i64) -> Result<(Session, Signals)> {
     let mut signals = Signals::catch().map_err(Failure::io)?;
     tokio::select! {
-        session = Session::begin(&client, ttl) => Ok((session?, signals)),
+        session = Session::begin(client, ttl) => Ok((session?, signals)),
         _ = signals.next() => Err(canceled()),
     }
 }
@@ -92,11 +91,16 @@ pub(super) async fn hold(context: &Context, session: &Session, key: &Bytes, sign
     }
 }
 
-/// Leaves the queue after a signal, by revoking the lease. Always fails.
+/// Leaves the queue after a signal. Always fails.
 pub(super) async fn cancel(context: &Context, session: Session) -> Result {
+    leave(context, session).await;
+    Err(canceled())
+}
+
+/// Leaves the queue by revoking the lease.
+pub(super) async fn leave(context: &Context, session: Session) {
     // Best effort: the lease expires anyway.
     _ = tokio::time::timeout(context.timeout, session.close()).await;
-    Err(canceled())
 }
 
 fn canceled() -> Failure {

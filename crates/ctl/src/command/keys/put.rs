@@ -3,11 +3,12 @@
 use crate::command::args::{number_error, to_bytes};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
+use crate::grammar::parse_positive_ttl;
 use crate::manual::Page;
 use crate::print::Report;
 use bytes::Bytes;
 use clap::Args;
-use client::pb::etcdserverpb::PutRequest;
+use client::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use std::ffi::OsString;
 use std::io::Read;
 /// Documentation of the command.
@@ -21,6 +22,10 @@ pub const PAGES: &[Page] = &[Page {
         ("Write a key", "quoratectl put greeting hello"),
         ("Store a file", "quoratectl put config/app.json < app.json"),
         (
+            "Write a key that expires",
+            "quoratectl put --ttl 10m maintenance on",
+        ),
+        (
             "Write a value that begins with a hyphen",
             "quoratectl put offset -- -5",
         ),
@@ -33,6 +38,9 @@ pub struct Flags {
     /// ID of a lease to attach the key to, in hexadecimal
     #[arg(long, default_value = "0")]
     lease: String,
+    /// Delete the key after this time, in seconds or with a unit. It gets a lease of its own
+    #[arg(value_name = "TTL", long, value_parser = parse_positive_ttl)]
+    ttl: Option<u32>,
     /// Print the previous value
     #[arg(long)]
     prev_kv: bool,
@@ -44,9 +52,24 @@ pub struct Flags {
     ignore_lease: bool,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
-    let request = flags.request()?;
-    let response = context.client().await?.put(request).await?;
+pub async fn run(context: &Context, mut flags: Flags) -> Result {
+    let ttl = flags.ttl.take();
+    let mut request = flags.request()?;
+    if ttl.is_some() && (request.lease != 0 || request.ignore_lease) {
+        return Err(Failure::arguments(
+            "`--ttl` gives the key a new lease, so it cannot be used with `--lease` or `--ignore-lease`",
+        ));
+    }
+    let client = context.client().await?;
+    if let Some(ttl) = ttl {
+        let grant = LeaseGrantRequest {
+            ttl: ttl.into(),
+            id: 0,
+        };
+        // With an outcome of its own, so that an error reports what became of the put.
+        request.lease = client.with_own_outcome().lease_grant(grant).await?.id;
+    }
+    let response = client.put(request).await?;
     context.print(Report::Put(&response))
 }
 
@@ -54,6 +77,9 @@ impl Flags {
     /// Returns the request for the flags. May read standard input.
     pub fn request(&self) -> Result<PutRequest> {
         const USAGE: &str = "put command needs 1 argument and input from stdin or 2 arguments";
+        if self.ttl.is_some() {
+            return Err(Failure::arguments("`--ttl` cannot be used in a transaction"));
+        }
         let Some(key) = self.args.first() else {
             return Err(Failure::arguments(USAGE));
         };

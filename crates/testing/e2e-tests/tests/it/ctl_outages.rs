@@ -268,3 +268,81 @@ async fn an_outage_is_diagnosed_with_a_password() {
     let (success, text) = ctl.run(&["--user=root:wrong", "top"], "");
     assert!(!success && text.contains("authentication failed"), "{text}");
 }
+
+/// Fault: the commands of a start script give up before the member listens.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_waits_for_a_member_that_is_starting() {
+    let mut cluster = Setup::default().prepare(1);
+    let ctl = quoratectl(&cluster.endpoints());
+    let (succeeded, error) = ctl.run(&["put", "early", "bird", "--command-timeout=200ms"], "");
+    assert!(!succeeded && error.contains("connection refused"), "{error}");
+    let tool = Tool::start(&ctl, &["put", "early", "bird", "--command-timeout=60s"]);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    cluster.start_all();
+    tool.prints("OK").await;
+}
+
+/// Faults: a job runs although its lock is taken, a waiter stays in the queue, or an outage passes for a taken lock.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lock_with_a_timeout_gives_up_with_a_status_of_its_own() {
+    let cluster = Cluster::start(1).await;
+    let ctl = quoratectl(&cluster.endpoints());
+    let job = |timeout| Tool::start(&ctl, &["lock", "--timeout", timeout, "job", "echo", "ran"]);
+    for timeout in ["0", "1ns"] {
+        assert_eq!(
+            ctl.ok(&["lock", "--timeout", timeout, "job", "echo", "ran"]),
+            "ran\n"
+        );
+    }
+    let holder = Tool::start(&ctl, &["lock", "--ttl=600", "job"]);
+    holder.prints("job/").await;
+    for timeout in ["0", "1", "300ms"] {
+        job(timeout).fails_with(75, r#"the lock "job" is taken"#).await;
+        assert_eq!(
+            ctl.ok(&["get", "--prefix", "job/", "--keys-only"])
+                .matches("job/")
+                .count(),
+            1
+        );
+    }
+    let patient = job("10m");
+    ctl.ok(&[
+        "del",
+        ctl.ok(&[
+            "get",
+            "--prefix",
+            "job/",
+            "--keys-only",
+            "--sort-by=CREATE",
+            "--limit=1",
+        ])
+        .trim(),
+    ]);
+    patient.prints("ran").await;
+    cluster.members[0].pause();
+    job("0").fails_with(1, "deadline exceeded").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_with_a_ttl_expires() {
+    let cluster = Cluster::start(1).await;
+    let ctl = quoratectl(&cluster.endpoints());
+    for wrong in [
+        &["--ttl=0"][..],
+        &["--ttl=5", "--lease=1f"],
+        &["--ttl=5", "--ignore-lease"],
+    ] {
+        assert!(
+            !ctl.run(&[&["put", "wrong", "v"], wrong].concat(), "").0,
+            "{wrong:?}"
+        );
+    }
+    assert!(!ctl.run(&["txn"], "\nput wrong v --ttl=5\n\n\n").0);
+    ctl.ok(&["put", "long", "v", "--ttl=1h"]);
+    ctl.ok(&["put", "short", "v", "--ttl=2"]);
+    eventually(TIMEOUT, || async {
+        ensure!(ctl.ok(&["get", "", "--from-key"]) == "long\nv\n");
+        Ok(())
+    })
+    .await;
+}
