@@ -4,7 +4,7 @@ use crate::exit::report::Failure;
 use crate::go;
 use crate::output::write_styled;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Arg, ArgAction};
+use clap::{Arg, ArgAction, ArgMatches};
 use std::any::TypeId;
 use std::error::Error;
 use std::ffi::{OsStr, OsString};
@@ -50,6 +50,39 @@ fn boolean(arg: Arg) -> Arg {
         .default_value("false")
         .hide_default_value(true)
         .hide_possible_values(true)
+}
+
+/// Fails if a flag has taken another flag as its value. That is what an unset variable leaves of
+/// `--message $TEXT --dry-run`.
+pub(crate) fn check_values(
+    args: &[OsString],
+    grammar: &clap::Command,
+    matches: &ArgMatches,
+) -> Result<(), Failure> {
+    let commands = std::iter::successors(Some((grammar, matches)), |(command, matches)| {
+        let (name, matches) = matches.subcommand()?;
+        Some((command.find_subcommand(name)?, matches))
+    });
+    let flags = Vec::from_iter(commands.flat_map(|(command, _)| command.get_arguments()));
+    let find = |word: &str| {
+        flags.iter().find(|flag| {
+            flag.get_long().is_some_and(|long| word == format!("--{long}"))
+                || flag.get_short().is_some_and(|short| word == format!("-{short}"))
+        })
+    };
+    let mut words = args.iter().map(|word| word.to_string_lossy());
+    while let Some(word) = words.next().filter(|word| word != "--") {
+        if find(&word).is_some_and(|flag| flag.is_allow_hyphen_values_set())
+            && let Some(value) = words.next()
+            && let Some(name) = value.split('=').next().filter(|name| find(name).is_some())
+        {
+            return Err(Failure::settings(format!(
+                "flag needs an argument: {word}\nIt is followed by {name}, as with an unset variable. If that is its \
+                 value, join them with =."
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether the error is a request for help.
@@ -136,11 +169,6 @@ const OTHER_FLAGS: &[(&str, &str, &str)] = &[
         "member set-aside",
         "--data-dir",
         "Give the member's configuration file with --config-file.",
-    ),
-    (
-        "lock",
-        "--timeout",
-        "No flag limits the wait. timeout(1) limits the wait and the command together.",
     ),
 ];
 const PREVIEWS: &str = "Without --apply, the command only shows a preview.";

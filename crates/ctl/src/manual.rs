@@ -195,7 +195,7 @@ pub fn parse(
     let mut args = args.to_vec();
     let error = loop {
         match grammar.clone().try_get_matches_from(&args) {
-            Ok(matches) => return Ok(matches),
+            Ok(matches) => return grammar::check_values(&args, &grammar, &matches).map(|()| matches),
             Err(error) => {
                 let is_unknown = error.kind() == clap::error::ErrorKind::UnknownArgument;
                 let respelled = grammar::with_lowercase_command(&args, &error, &grammar)

@@ -83,6 +83,14 @@ fn an_empty_or_surplus_argument_is_refused_before_any_request() {
             "--no-dest-prefix",
         ),
         ("lock  true", "is empty"),
+        (
+            "import a.env --prune --message --dry-run",
+            "followed by --dry-run",
+        ),
+        ("import a.env -m --if-revision=2", "followed by --if-revision"),
+        ("import a.env --prefix -y", "followed by -y"),
+        ("--password --dry-run import a.env", "followed by --dry-run"),
+        ("make-mirror --dest-prefix --prune a:1", "followed by --prune"),
         ("elect  a", "is empty"),
         ("import a.env --replace-all", "without --prune"),
     ] {
@@ -145,7 +153,6 @@ fn flags_of_other_commands_get_advice() {
         1,
         "put -- before that command",
     );
-    check(&["lock", "--timeout", "1s", "a"], 1, "No flag limits the wait");
     check(&["lock", "--tll", "1", "a"], 1, "Did you mean '--ttl'?");
 }
 

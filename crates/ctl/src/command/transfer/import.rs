@@ -82,10 +82,6 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
         return Err(Failure::arguments("--replace-all has no effect without --prune"));
     }
     let prefix = flags.prefix.as_ref().map(|prefix| prefix.as_bytes());
-    // `get` and `del` have a --prefix without a value. Typed like that, it would swallow --dry-run.
-    if prefix.is_some_and(|prefix| prefix.starts_with(b"--") || prefix == b"-y") {
-        return Err(Failure::arguments("flag needs an argument: --prefix"));
-    }
     let defaults = Options::default();
     let options = Options {
         format: flags.format,
@@ -139,7 +135,7 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
 
 fn nesting(flags: &Flags) -> Result<Nesting> {
     match flags.as_key.as_ref().map(|name| name.as_bytes()) {
-        Some(b"" | b"-y" | [b'-', b'-', ..]) => Err(Failure::arguments("flag needs an argument: --as-key")),
+        Some(b"") => Err(Failure::arguments("flag needs an argument: --as-key")),
         Some(_) if flags.flatten || flags.document.is_some() => Err(Failure::arguments(
             "--as-key stores the whole file, so it excludes --flatten and --document",
         )),
