@@ -20,6 +20,9 @@ use tonic::{Request, Response, Status, async_trait};
 /// Metadata in the response to `UserGet` for a user without a password. etcd's message has no field for that.
 pub(crate) const NO_PASSWORD: &str = "quorate-no-password";
 
+const EMPTY_PASSWORD: &str =
+    "the password is empty, so anyone could log in. For a user without one, set no_password";
+
 pub(crate) struct Auth(pub Arc<Shared>);
 
 impl Auth {
@@ -107,6 +110,10 @@ macro_rules! commands {
                 let user = request.get_mut();
                 let password = std::mem::take(&mut user.password);
                 if !user.options.is_some_and(|options| options.no_password) {
+                    // An empty name has an error of its own.
+                    if password.is_empty() && !user.name.is_empty() {
+                        return Err(Status::invalid_argument(EMPTY_PASSWORD));
+                    }
                     user.hashed_password = self.0.node.hash_password(password).await.map_err(status)?;
                 }
                 respond!(self, request, AuthUserAdd)

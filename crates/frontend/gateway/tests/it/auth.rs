@@ -263,6 +263,15 @@ async fn errors_have_etcds_codes_and_messages() {
         rejection(client.user_add(nameless).await),
         (Code::InvalidArgument, "etcdserver: user name is empty".into())
     );
+    let open = pb::AuthUserAddRequest {
+        name: "open".into(),
+        ..Default::default()
+    };
+    let (code, message) = rejection(client.user_add(open).await);
+    assert!(
+        code == Code::InvalidArgument && message.contains("no_password"),
+        "{message}"
+    );
     let long = pb::AuthUserAddRequest {
         name: "u".into(),
         password: "x".repeat(73),

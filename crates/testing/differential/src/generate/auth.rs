@@ -163,8 +163,10 @@ fn as_root_or_sender(mut steps: Vec<Step>, rng: &mut SeededRng) -> Vec<Step> {
 fn unusual_user(rng: &mut SeededRng) -> Step {
     let name = user(rng);
     let no_password = rng.one_in(2) && name == MAY_LACK_PASSWORD;
+    let has_options = rng.one_in(2);
     let request = AuthUserAddRequest {
-        password: if rng.one_in(2) {
+        // Quorate refuses an empty password that would work.
+        password: if rng.one_in(2) || !(has_options && no_password) {
             password(&name)
         } else {
             String::new()
@@ -174,7 +176,7 @@ fn unusual_user(rng: &mut SeededRng) -> Step {
         } else {
             String::new()
         },
-        options: rng.one_in(2).then_some(UserAddOptions { no_password }),
+        options: has_options.then_some(UserAddOptions { no_password }),
         name,
     };
     Step::new("Auth/UserAdd", &request)
