@@ -16,6 +16,9 @@ use std::collections::HashSet;
 use std::hash::BuildHasher;
 use std::io::{Error, Read, Result};
 
+const NO_MAPPING: &str = "expected lines such as 'name: value', or a JSON object. To store any other file in one key, add \
+    --as-key NAME";
+
 const STANDARD_TAG: &str = "tag:yaml.org,2002:";
 
 /// Returns the lines without a value, in order.
@@ -72,12 +75,9 @@ impl Reader<'_> {
                 }
                 _ if self.options.layout == Layout::Tree => self.value(&Path::default(), first, next)?,
                 Kind::Mapping => self.entries(&Path::default(), &mut HashSet::new(), false, next)?,
-                _ => {
-                    return Err(syntax_error(
-                        "expected lines such as 'name: value', or a JSON object. To store any other file in one key, add \
-                         --as-key NAME",
-                    ));
-                }
+                // A list is valid YAML, so there is no slip to look for.
+                Kind::List => return Err(Error::other(NO_MAPPING)),
+                _ => return Err(syntax_error(NO_MAPPING)),
             }
         }
     }

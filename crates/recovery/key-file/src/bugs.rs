@@ -5,6 +5,8 @@ seeded_bugs::declare! {
     pub enum ImportBug {
         /// A prune that keeps no key needs no flag.
         ReplacesUnasked,
+        /// An empty file among others loses its keys to a prune.
+        PrunesForEmptyFile,
         /// Such a prune is refused despite the flag.
         IgnoresReplaceAll,
         /// An import into an empty prefix needs the flag.

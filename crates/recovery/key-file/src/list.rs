@@ -10,6 +10,9 @@ use std::io::{Error, Result};
 pub(crate) const NO_ENTRY: &str = "a list is a set of keys only if each entry has a \"key\" and a \"value\". To store it in \
     one key, add --as-key NAME";
 
+/// Fields that etcd writes, but that are too common to prove that a list is etcd's.
+const ETCD_FIELDS: [&str; 2] = ["version", "lease"];
+
 /// The flags with which Consul marks locks and semaphores.
 const CONSUL_LOCKS: [u64; 2] = [0x2ddc_cbc0_58a5_0c18, 0xe0f6_9a2b_aa41_4de0];
 
@@ -27,7 +30,7 @@ enum Origin {
 #[derive(Default)]
 pub(crate) struct List {
     origin: Option<Origin>,
-    /// Whether an entry has more than a key and a value.
+    /// Whether an entry has a field that etcd doesn't write.
     has_other_fields: bool,
     keys: Encodings,
     values: Encodings,
@@ -95,7 +98,8 @@ impl List {
         if key.is_empty() && value.is_empty() {
             return Ok(());
         }
-        self.has_other_fields |= kv.as_object().is_some_and(|fields| fields.len() > 2);
+        let names = kv.as_object().into_iter().flat_map(|fields| fields.keys());
+        self.has_other_fields |= names.filter(|name| !ETCD_FIELDS.contains(&name.as_str())).count() > 2;
         self.keys.add(key);
         self.values.add(value);
         builder.add_plain(key.as_bytes(), value.as_bytes(), 0)

@@ -3,6 +3,7 @@
 use crate::ImportBug;
 use crate::contents::Contents;
 use crate::options::Options;
+use crate::read::Empty;
 use bytes::Bytes;
 use restore_prefix::{Kv, Sorter, quote};
 use seeded_bugs::seeded_bug;
@@ -36,7 +37,19 @@ impl Merger {
         }
     }
 
-    pub fn add(&mut self, name: &str, contents: Contents) -> Result<()> {
+    /// Takes the result of reading a file. An empty one adds no keys, but may be what a failed command has left, so it
+    /// keeps a prune from deleting any.
+    #[seeded_bug(ImportBug::PrunesForEmptyFile, self.objection.get_or_insert(..) => ())]
+    pub fn add(&mut self, name: &str, contents: Result<Contents>) -> Result<()> {
+        let contents = match contents {
+            Err(error) if error.get_ref().is_some_and(|cause| cause.is::<Empty>()) => {
+                self.notes.push(format!("{name}: {error}."));
+                self.objection
+                    .get_or_insert(format!("{name}: {error}. Fill it, or remove it"));
+                return Ok(());
+            }
+            contents => contents.map_err(|error| Error::other(format!("{name}: {error}")))?,
+        };
         let position = self.names.len() as i64;
         for kv in contents.keys() {
             let kv = kv?;
@@ -60,6 +73,9 @@ impl Merger {
     #[seeded_bug(ImportBug::LastFileWins, last.key == kv.key => false)]
     #[seeded_bug(ImportBug::PrunesBetweenExports, self.prefixes.len() > 1 => false)]
     pub fn finish(self) -> Result<Contents> {
+        if self.names.is_empty() {
+            return Err(Error::other("all files are empty, or have only comments"));
+        }
         if let [one, other, ..] = Vec::from_iter(&self.moved)[..] {
             return Err(Error::other(format!(
                 "--prefix would mix the exports of {} and {}. Import them one at a time, or leave out --prefix",

@@ -9,7 +9,10 @@ use std::io::{self, BufRead, BufReader, BufWriter, Error, Read, Result, Seek, Se
 
 type Text = BufReader<Buffer>;
 
-const EMPTY: &str = "the file is empty, or has only comments";
+/// The cause of the error for a file without contents.
+#[derive(Debug, thiserror::Error)]
+#[error("the file is empty, or has only comments")]
+pub(crate) struct Empty;
 
 /// The most temporary files that [`read`] takes: one for the text, and two for each of two builders, or three for one.
 #[cfg(target_os = "linux")]
@@ -36,7 +39,7 @@ pub fn read(input: &mut dyn Read, options: &Options, progress: &mut dyn FnMut())
     if first_line(start(&mut text)?).is_none()
         && (!is_whole || named.is_some() || is_blank(start(&mut text)?))
     {
-        return Err(Error::other(EMPTY));
+        return Err(Error::other(Empty));
     }
     if let Nesting::AsKey(name) = &options.nesting {
         options.for_readers().check_value(size as usize)?;

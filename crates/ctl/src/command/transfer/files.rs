@@ -14,7 +14,10 @@ pub(super) fn read(paths: &[PathBuf], mut options: Options) -> Result<Contents> 
     let mut counter = Counter::new("Reading", None);
     match paths {
         [] => return Err(Failure::arguments("import command needs a file or a directory")),
-        [path] if !is_directory(path) => return read_file(path, &options, &mut counter),
+        [path] if !is_directory(path) => {
+            let contents = read_file(path, &options, &mut counter)?;
+            return contents.map_err(|error| invalid(format!("{}: {error}", name(path))));
+        }
         _ if matches!(options.nesting, Nesting::AsKey(_)) => {
             return Err(Failure::arguments("--as-key names one key, so it takes one file"));
         }
@@ -86,7 +89,8 @@ fn list(directory: &Path, files: &mut Vec<PathBuf>) -> Result {
     Ok(())
 }
 
-fn read_file(path: &Path, options: &Options, counter: &mut Counter) -> Result<Contents> {
+/// The inner error is about the file's contents.
+fn read_file(path: &Path, options: &Options, counter: &mut Counter) -> Result<io::Result<Contents>> {
     let mut input: Box<dyn Read> = match path == Path::new("-") {
         true => Box::new(io::stdin()),
         false => Box::new(File::open(path).map_err(|error| unreadable(path, &error))?),
@@ -95,8 +99,7 @@ fn read_file(path: &Path, options: &Options, counter: &mut Counter) -> Result<Co
         name: path.to_owned(),
         ..options.clone()
     };
-    key_file::read(&mut input, &options, &mut || counter.add())
-        .map_err(|error| invalid(format!("{}: {error}", name(path))))
+    Ok(key_file::read(&mut input, &options, &mut || counter.add()))
 }
 
 fn name(path: &Path) -> String {

@@ -69,7 +69,7 @@ impl Cluster for Store {
         })
     }
 
-    fn txn(&mut self, _: TxnRequest) -> Result<bool, CallError> {
+    fn txn(&mut self, _: TxnRequest) -> Result<Option<i64>, CallError> {
         panic!("a check has written");
     }
 
@@ -89,7 +89,7 @@ fn merge(files: &[String], prefix: Option<&str>) -> std::io::Result<Contents> {
     for (number, text) in files.iter().enumerate() {
         merger.add(
             &format!("file{number}"),
-            read(&mut text.as_bytes(), &options, &mut || {})?,
+            read(&mut text.as_bytes(), &options, &mut || {}),
         )?;
     }
     merger.finish()
@@ -101,6 +101,7 @@ fn scope(contents: &Contents, revision: i64, prune: bool) -> Scope {
         revision,
         prune,
         writes_max: 128,
+        message: String::new(),
         temp_dir: std::env::temp_dir(),
     }
 }
@@ -118,7 +119,7 @@ fn plan(contents: &Contents, store: &mut Store, prune: bool) -> (Plan, BTreeSet<
             kept += usize::from(before.and(after).is_some());
         }
         Difference::Unchanged => kept += 1,
-        Difference::Leased => {}
+        Difference::Leased | Difference::ChangedAgain => {}
     };
     let plan = Plan::new(&mut contents.keys(), &scope, store, &mut report).unwrap();
     (plan, written, deleted, kept)
@@ -191,6 +192,21 @@ fn exports_prune_only_a_named_prefix() -> bool {
         && named.check_deletions(1, 1, false).is_ok()
 }
 
+fn an_empty_file_adds_and_deletes_nothing() -> bool {
+    ["", "# later\n"].into_iter().all(|empty| {
+        let contents = merge(&["a: 1".to_owned(), empty.to_owned()], Some("p/")).unwrap();
+        contents.keys().count() == 1
+            && contents.check_deletions(0, 1, false).is_ok()
+            && contents.check_deletions(1, 1, false).is_err()
+            && merge(&[empty.to_owned()], Some("p/")).is_err()
+    })
+}
+
+#[test]
+fn an_empty_file_among_others_is_harmless() {
+    assert!(an_empty_file_adds_and_deletes_nothing());
+}
+
 #[test]
 fn an_import_runs_exactly_if_it_was_reviewed_and_keeps_a_key() {
     assert_eq!((0..SEEDS).find(|seed| !holds(*seed)), None);
@@ -211,4 +227,5 @@ fn exports_of_two_prefixes_stay_apart() {
 }
 
 seeded_bugs::test_detection!(seeded_bugs_are_found, ImportBug, || !((0..SEEDS).all(holds)
+    && an_empty_file_adds_and_deletes_nothing()
     && exports_prune_only_a_named_prefix()));

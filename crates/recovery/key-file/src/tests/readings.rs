@@ -58,6 +58,10 @@ fn the_other_fields_of_a_list_say_what_is_base64() {
     assert_eq!(stored("a.json", apollo), Ok(keys(&[("a", "eA==")])));
     for (text, cause) in [
         (r#"[{"key": "cC9h", "value": "/w=="}]"#, "text or base64"),
+        (
+            r#"[{"key": "cC9h", "value": "eA==", "version": 1}]"#,
+            "text or base64",
+        ),
         (r#"[{"key": "p/a", "value": "eA=="}]"#, "text or base64"),
         (
             r#"[{"key": "a", "value": "x"}, {"key": "b", "flags": 0, "value": ""}]"#,
