@@ -22,6 +22,8 @@ pub(crate) struct Replay {
     watcher: Watcher,
     first: i64,
     last: i64,
+    /// Whether an event of that revision has arrived.
+    has_last: bool,
     /// A watch that is canceled with this revision or an earlier one continues from there.
     restart_max: i64,
     events: std::vec::IntoIter<Bytes>,
@@ -65,6 +67,7 @@ impl Replay {
             first,
             restart_max,
             last: *revisions.end(),
+            has_last: false,
             events: Default::default(),
         })
     }
@@ -79,7 +82,12 @@ impl Replay {
                 if event.kv.mod_revision < self.first {
                     continue;
                 }
+                self.has_last |= event.kv.mod_revision == self.last;
                 return Ok(Some(event).filter(|event| event.kv.mod_revision <= self.last));
+            }
+            // A revision arrives whole. etcd's gRPC proxy would never confirm that with a report.
+            if self.has_last {
+                return Ok(None);
             }
             let Ok(response) = tokio::time::timeout(pause, self.watcher.next()).await else {
                 if heard.elapsed() >= SILENCE_MAX {

@@ -4,12 +4,12 @@ use crate::shell;
 use bytes::Bytes;
 use client::Client;
 use client::pb::etcdserverpb::RangeRequest;
-use client::pb::quorate::attribution::v1::DescribeChangeRequest;
+use client::pb::quorate::attribution::v1::{DescribeChangeRequest, DescribeChangeResponse};
 use model::KeyRange;
 use restore_prefix::Revisions;
 
-/// A longer list of revisions is left to a server that knows it.
-const LIST_BYTES_MAX: usize = 60;
+/// A longer list of revisions is abridged, if the server knows it.
+const LIST_BYTES_MAX: usize = 400;
 
 /// Returns the commands that undo `revisions`, on indented lines. They name all revisions unless those are many, so that
 /// they are also right for etcd and version 0.6. Such servers show a change only to a user who names keys that they may read,
@@ -20,23 +20,8 @@ pub(crate) async fn commands(
     revisions: &Revisions,
     prefixes: &[Bytes],
 ) -> String {
-    let revision = revisions.iter().next().unwrap_or(0);
-    let known = client
-        .describe_change(DescribeChangeRequest { revision })
-        .await
-        .ok();
-    let known = known.filter(|known| !known.restricted);
-    let mut list = revisions.to_string();
-    if let Some(known) = known
-        .as_ref()
-        .filter(|known| known.complete && list.len() > LIST_BYTES_MAX)
-    {
-        let recorded = Revisions::from_iter(known.revisions.iter().copied());
-        if revisions.iter().all(|revision| recorded.contains(revision)) {
-            list = revision.to_string();
-        }
-    }
-    let flags = format!("--change {list}");
+    let known = describe(client, revisions).await;
+    let flags = change_flag(revisions, known.as_ref());
     if known.is_some() || reads_everything(client).await {
         return format!("  {program} rollback {flags}");
     }
@@ -47,6 +32,26 @@ pub(crate) async fn commands(
             None => format!("  {program} rollback {flags}"),
         });
     lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the record of the change, if the server has one and the user may read all of it.
+pub(crate) async fn describe(client: &Client, revisions: &Revisions) -> Option<DescribeChangeResponse> {
+    let revision = revisions.iter().next()?;
+    let known = client.describe_change(DescribeChangeRequest { revision }).await;
+    known.ok().filter(|known| !known.restricted)
+}
+
+/// Returns the flag that names `revisions`.
+pub(crate) fn change_flag(revisions: &Revisions, known: Option<&DescribeChangeResponse>) -> String {
+    let list = revisions.to_string();
+    let is_recorded = known.filter(|known| known.complete).is_some_and(|known| {
+        let recorded = Revisions::from_iter(known.revisions.iter().copied());
+        revisions.iter().all(|revision| recorded.contains(revision))
+    });
+    match is_recorded && list.len() > LIST_BYTES_MAX {
+        true => format!("--change {}", revisions.abridged()),
+        false => format!("--change {list}"),
+    }
 }
 
 /// Returns a `rollback` command for a prefix, unless that is empty.

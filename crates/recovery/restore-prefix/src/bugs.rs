@@ -65,6 +65,8 @@ seeded_bugs::declare! {
     pub enum UndoBug {
         /// The writes of others between two transactions of a change are undone too.
         IncludesOthers,
+        /// A server without the record undoes only the two ends of an abridged list.
+        UndoesOnlyEnds,
         /// Only the named transactions of a change are undone.
         OnlyNamedRevisions,
         /// Each transaction begins a change of its own.

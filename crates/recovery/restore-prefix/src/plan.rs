@@ -216,8 +216,10 @@ impl Plan {
                 },
                 Bytes::len,
             );
+            // A permission for one key doesn't cover the longer ones that begin with it.
+            let needed = |last: &Bytes| part.map_or(folder.min(last.len()), |_| folder);
             match prefixes.last_mut().map(|last| (shared_len(last, &key), last)) {
-                Some((shared, last)) if shared >= folder.min(last.len()) => last.truncate(shared),
+                Some((shared, last)) if shared >= needed(last) => last.truncate(shared),
                 _ => prefixes.push(Bytes::copy_from_slice(&key)),
             }
             if prefixes.len() > UNDO_PREFIXES_MAX && self.parts.is_empty() {

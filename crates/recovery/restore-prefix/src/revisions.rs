@@ -1,4 +1,5 @@
-//! A set of revisions, written as `12-19,22`.
+//! A set of revisions, written as `12-19,22`. The abridged form `12..22` has only the ends of a change, and leaves the rest
+//! to the server's record.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -9,6 +10,7 @@ use std::str::FromStr;
 pub struct Revisions {
     /// The first and last revision of each span, in order. No two spans touch.
     spans: Vec<(i64, i64)>,
+    is_abridged: bool,
 }
 
 impl Revisions {
@@ -27,6 +29,30 @@ impl Revisions {
         let touched = self.spans[start..end].iter();
         let joined = touched.fold((first, last), |all, span| (all.0.min(span.0), all.1.max(span.1)));
         self.spans.splice(start..end, [joined]);
+    }
+
+    /// Returns the first and the last revision, as a set that stands for their whole change.
+    pub fn abridged(&self) -> Revisions {
+        let ends = self
+            .bounds()
+            .into_iter()
+            .flat_map(|bounds| [*bounds.start(), *bounds.end()]);
+        Revisions {
+            is_abridged: true,
+            ..Revisions::from_iter(ends)
+        }
+    }
+
+    /// Returns the same revisions as an ordinary list.
+    pub(crate) fn in_full(&self) -> Revisions {
+        Revisions {
+            is_abridged: false,
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn is_abridged(&self) -> bool {
+        self.is_abridged
     }
 
     /// Returns whether the set has a revision.
@@ -58,6 +84,12 @@ impl FromStr for Revisions {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Revisions, Self::Err> {
+        if let Some((first, last)) = text.split_once("..")
+            && let (Ok(first @ 1..), Ok(last)) = (first.parse::<i64>(), last.parse())
+            && first <= last
+        {
+            return Ok(Revisions::from_iter([first, last]).abridged());
+        }
         let mut spans = Vec::new();
         for span in text.split(',') {
             let (first, last) = span.split_once('-').unwrap_or((span, span));
@@ -77,6 +109,9 @@ impl FromStr for Revisions {
 
 impl fmt::Display for Revisions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(ends) = self.bounds().filter(|_| self.is_abridged) {
+            return write!(f, "{}..{}", ends.start(), ends.end());
+        }
         for (position, (first, last)) in self.spans.iter().enumerate() {
             write!(f, "{}{first}", if position == 0 { "" } else { "," })?;
             if last > first {
@@ -96,7 +131,18 @@ mod tests {
         let normal = |text: &str| text.parse::<Revisions>().map(|all| all.to_string()).ok();
         assert_eq!(normal("9,2-4,5,7,3").as_deref(), Some("2-5,7,9"));
         assert_eq!(Revisions::from_iter([7, 5, 6, 2]).to_string(), "2,5-7");
-        for wrong in ["", "0", "-3", "3-", "4-2", "2,,3", "2..3", "99999999999999999999"] {
+        assert_eq!(normal("2..9").as_deref(), Some("2..9"));
+        for wrong in [
+            "",
+            "0",
+            "-3",
+            "3-",
+            "4-2",
+            "2,,3",
+            "3..2",
+            "2..3,5",
+            "99999999999999999999",
+        ] {
             assert_eq!(normal(wrong), None, "{wrong}");
         }
     }

@@ -39,9 +39,14 @@ pub enum ChangeError {
     Compacted(i64),
     #[error(
         "this change began at revision {0}, which has been compacted or which this member has no record of. Undoing the \
-         rest would undo only a part of it"
+         rest would undo only a part of it. To return a prefix to an earlier state instead, use --to-revision"
     )]
     LostBeginning(i64),
+    #[error(
+        "this server has no complete record of the revisions in {0}. Use an endpoint that runs the current version of \
+         Quorate, or return a prefix to an earlier state with --to-revision"
+    )]
+    Unrecorded(Revisions),
     #[error(
         "this change may include keys that you cannot read. Name a prefix to undo only the keys under it"
     )]
@@ -69,6 +74,7 @@ pub struct Change {
 impl Change {
     /// Reads what the changes that contain the `named` revisions did under `prefix`.
     #[seeded_bug(UndoBug::IncludesOthers, revisions.contains(after.modified) => true)]
+    #[seeded_bug(UndoBug::UndoesOnlyEnds, named.is_abridged() => false)]
     #[seeded_bug(UndoBug::IgnoresCompaction, check_retained(..)? => ())]
     pub fn read(
         cluster: &mut dyn History,
@@ -82,6 +88,9 @@ impl Change {
             message,
             is_complete,
         } = Extent::find(cluster, named, prefix)?;
+        if named.is_abridged() && !is_complete {
+            return Err(ChangeError::Unrecorded(named.clone()));
+        }
         let first = revisions.iter().next().unwrap_or(1);
         let mut sorter = Sorter::new(temp_dir);
         let mut ends: Option<(Bytes, Bytes)> = None;
@@ -186,7 +195,7 @@ impl Extent {
     #[seeded_bug(UndoBug::UndoesReadablePart, found.restricted => false)]
     fn find(cluster: &mut dyn History, named: &Revisions, prefix: &Bytes) -> Result<Extent, ChangeError> {
         let mut extent = Extent {
-            revisions: named.clone(),
+            revisions: named.in_full(),
             ranges: Vec::new(),
             message: String::new(),
             is_complete: true,
@@ -207,6 +216,7 @@ impl Extent {
             if found.restricted && prefix.is_empty() {
                 return Err(ChangeError::Restricted);
             }
+            let is_only_change = described.bounds().is_none();
             described.add(revision);
             for part in found.revisions.iter().copied() {
                 described.add(part);
@@ -222,7 +232,11 @@ impl Extent {
                 }
             }
             extent.is_complete &= found.complete;
-            extent.message = found.message;
+            extent.message = if is_only_change {
+                found.message
+            } else {
+                String::new()
+            };
         }
         if extent.ranges.is_empty() || !prefix.is_empty() {
             let (range, latest) = readable(cluster, prefix)?;

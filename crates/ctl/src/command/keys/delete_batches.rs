@@ -80,12 +80,24 @@ async fn delete_next(
         };
         return Ok((nothing, false));
     };
+    let batch = split_after(rest, &last.key);
+    Ok((delete_as_part(client, batch, last.key, first).await?, page.more))
+}
+
+/// Deletes keys as a part of the change that began at the revision `first`, or as its beginning if that is 0.
+pub(crate) async fn delete_as_part(
+    client: &Client,
+    request: DeleteRangeRequest,
+    any_key: Bytes,
+    first: i64,
+) -> client::Result<DeleteRangeResponse> {
+    let tag = ChangeTag { first, message: "" }.condition(any_key, true);
     let delete = vec![RequestOp {
-        request: Some(Request::RequestDeleteRange(split_after(rest, &last.key))),
+        request: Some(Request::RequestDeleteRange(request)),
     }];
-    // The tag makes all batches one change. The same keys are deleted whether or not it holds as a condition.
+    // The same keys are deleted whether or not the tag holds as a condition.
     let request = TxnRequest {
-        compare: vec![ChangeTag { first, message: "" }.condition(last.key, true)],
+        compare: vec![tag],
         success: delete.clone(),
         failure: delete,
     };
@@ -98,7 +110,7 @@ async fn delete_next(
         ));
     };
     deleted.header = response.header;
-    Ok((deleted, page.more))
+    Ok(deleted)
 }
 
 /// Returns a prefix of all keys that a request can delete, which may be empty.

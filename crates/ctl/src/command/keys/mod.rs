@@ -2,7 +2,7 @@
 
 pub mod compact;
 pub mod delete;
-mod delete_batches;
+pub(super) mod delete_batches;
 pub mod get;
 pub mod put;
 pub mod txn;

@@ -251,7 +251,9 @@ impl Mirror {
         }
         let mut stale = self.policy.deletes().then(|| StaleKeys::new(&self.to, true));
         at = self.walk(Pass::Copy, at, stale.as_mut()).await?;
-        stale.inspect(StaleKeys::report);
+        if let Some(stale) = stale {
+            stale.report().await;
+        }
         Ok(at)
     }
 

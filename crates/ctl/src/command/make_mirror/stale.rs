@@ -1,12 +1,16 @@
 //! Keys of a mirror that its source does not have. They were deleted while `make-mirror` did not run, or have another
 //! origin. Only the user can tell which, so the mirror neither keeps nor deletes them unasked.
 
+use crate::command::keys::delete_batches::delete_as_part;
+use crate::context::revision;
 use crate::exit::{Failure, Result};
 use crate::go::quote;
+use crate::undo;
 use bytes::Bytes;
 use client::pb::etcdserverpb::{DeleteRangeRequest, RangeRequest};
 use client::{Client, kv, outlast_outage};
 use model::Rejection;
+use restore_prefix::Revisions;
 use seeded_bugs::seeded_bug;
 use std::collections::HashSet;
 
@@ -79,6 +83,8 @@ pub(super) struct StaleKeys<'a> {
     names: Vec<String>,
     /// The number of keys that both sides have.
     shared: u64,
+    /// Those of the deletions.
+    revisions: Revisions,
 }
 
 impl<'a> StaleKeys<'a> {
@@ -90,6 +96,7 @@ impl<'a> StaleKeys<'a> {
             found: 0,
             names: Vec::new(),
             shared: 0,
+            revisions: Revisions::default(),
         }
     }
 
@@ -143,10 +150,15 @@ impl<'a> StaleKeys<'a> {
         let name = quote(&key);
         if self.deletes {
             let request = DeleteRangeRequest {
-                key,
+                key: key.clone(),
                 ..Default::default()
             };
-            outlast_outage(|| self.destination.delete_range(request.clone())).await?;
+            let first = self.revisions.iter().next().unwrap_or(0);
+            let delete = || delete_as_part(self.destination, request.clone(), key.clone(), first);
+            let response = outlast_outage(delete).await?;
+            if response.deleted > 0 {
+                self.revisions.add(revision(&response.header));
+            }
         }
         self.found += 1;
         match self.deletes {
@@ -170,10 +182,15 @@ impl<'a> StaleKeys<'a> {
         )))
     }
 
-    /// Prints the number of deleted keys, if there are any.
-    pub(super) fn report(&self) {
-        if self.found > 0 {
-            print_error!("Keys deleted in the destination: {}.", self.found);
+    /// Prints the number of deleted keys and their undo, if there are any.
+    pub(super) async fn report(&self) {
+        if self.revisions.bounds().is_some() {
+            let known = undo::describe(self.destination, &self.revisions).await;
+            print_error!(
+                "Keys deleted in the destination: {}. To undo this, run there: rollback {}",
+                self.found,
+                undo::change_flag(&self.revisions, known.as_ref())
+            );
         }
     }
 }

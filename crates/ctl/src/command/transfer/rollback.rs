@@ -146,7 +146,7 @@ fn roll_back(session: &mut Session, flags: &ReviewFlags, prefix: Bytes, revision
         match keep(&old, &review.prefix, revision) {
             Ok(path) => print_error!(
                 "The old keys are saved in case revision {revision} gets compacted. Delete the file, or apply it with:\n  \
-                 {} import {} --prune{}",
+                 {} import {} --prune --replace-all{}",
                 session.program,
                 shell::quote(path.as_os_str().as_bytes()),
                 if review.prefix.is_empty() {

@@ -288,8 +288,11 @@ fn check_bulk(seed: u64) -> Result<(), &'static str> {
     world.restart();
     let one = world.member.random.pick(&[first, last]);
     let is_listed = world.member.random.one_in(3);
+    let is_abridged = !is_listed && world.member.random.one_in(3);
     let named = if is_listed {
         printed.clone()
+    } else if is_abridged {
+        printed.abridged()
     } else {
         Revisions::from_iter([one])
     };
@@ -307,6 +310,7 @@ fn check_bulk(seed: u64) -> Result<(), &'static str> {
             let is_justified = match error {
                 ChangeError::Compacted(_) => compacted >= first,
                 ChangeError::LostBeginning(_) => compacted >= first || (has_gap && !is_listed),
+                ChangeError::Unrecorded(_) => is_abridged && (world.is_etcd || has_gap),
                 ChangeError::Restricted => is_hidden,
                 _ => false,
             };
@@ -314,7 +318,7 @@ fn check_bulk(seed: u64) -> Result<(), &'static str> {
             return check_rows_end(world);
         }
     };
-    if change.warning.is_some() {
+    if change.warning.is_some() && !is_abridged {
         ensure(
             world.is_etcd || has_gap,
             "a member with the record needs no warning",

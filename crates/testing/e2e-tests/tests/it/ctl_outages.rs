@@ -180,9 +180,13 @@ async fn a_mirror_refuses_keeps_or_deletes_stale_keys() {
     })
     .await;
     drop(keeping);
-    mirror(&["--dest-prefix=b/", "--prune"])
+    let text = mirror(&["--dest-prefix=b/", "--prune"])
         .prints("deleted in the destination: 2")
         .await;
+    let revisions = text.split("--change ").nth(1).unwrap();
+    let first = revisions.split(['-', ',']).next().unwrap();
+    let undo = ctl.ok(&["rollback", "--change", first, "--dry-run"]);
+    assert!(undo.contains("2 to create"), "{undo}");
     assert_eq!(keys(), "a/2 b/2 c ");
     // The exit code of etcdctl for flags that contradict each other.
     mirror(&["--no-dest-prefix", "--prune"])
