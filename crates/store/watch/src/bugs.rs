@@ -27,5 +27,7 @@ seeded_bugs::declare! {
         JoinedWithEarlierEvents,
         /// The positions of a watcher's events in a large revision lack the last one.
         RunEndsEarly,
+        /// The other watchers of a full queue leave their pass one revision too late.
+        ReleasedPastBatch,
     }
 }

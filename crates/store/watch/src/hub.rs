@@ -136,6 +136,12 @@ impl Hub {
             .min())
     }
 
+    /// Lets the store free its compacted rows, although slow clients are still reading a large revision. If that revision is
+    /// compacted, their watches are canceled.
+    pub fn release_views(&self) {
+        self.shared.with_state(|state, _| state.held_views.release_all());
+    }
+
     /// Sets the waker of the driver, the thread that calls [`Hub::tick`]. It is called when there is work to do.
     pub fn set_waker(&self, waker: Waker) {
         *self.shared.driver.lock() = Some(waker);

@@ -11,13 +11,13 @@ use crate::WatchBug;
 use crate::state::index::{Id, Index};
 use crate::state::ring::RevisionEvents;
 use crate::state::watcher::{WatchSpec, Watcher};
-use crate::stream::queue::{EVENT_OVERHEAD, EnqueueResult, Events};
+use crate::stream::queue::{EVENT_OVERHEAD, EnqueueResult, Events, Queue};
 use crate::stream::response::EncodedEvents;
 use bytes::Bytes;
 use model::{EventKind, Revision};
 use mvcc::{LargeRevision, StoredEvent};
 use seeded_bugs::seeded_bug;
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::mem::take;
 use std::ops::Range;
 use std::sync::Arc;
@@ -234,6 +234,7 @@ impl Batch {
     #[seeded_bug(WatchBug::HeaderAheadOfEvents, Revision(last.0 - 1) => last)]
     pub(super) fn deliver(&mut self, last: Revision, may_refer: bool, refer: &Refer<'_>) {
         let mut wakers = Vec::new();
+        let mut full = HashSet::new();
         for id in take(&mut self.matched) {
             let Some(group) = self.groups.get_mut(&id) else {
                 continue;
@@ -280,6 +281,9 @@ impl Batch {
                         }
                     };
                 }
+                if matches!(result, EnqueueResult::Full) {
+                    full.insert(Arc::as_ptr(&member.watcher.queue));
+                }
                 match result {
                     EnqueueResult::Queued => group.members.push(member),
                     EnqueueResult::Full | EnqueueResult::Ended => self.leaving.push((member, Exit::Blocked)),
@@ -287,7 +291,30 @@ impl Batch {
             }
             self.remove_if_empty(id);
         }
+        if !full.is_empty() {
+            self.release_streams(&full, last.next());
+        }
         wakers.into_iter().for_each(Waker::wake);
+    }
+
+    /// Lets all watchers of full queues leave, which have every event before `next`. Otherwise the pass would read on until each
+    /// has met the same queue, and the next pass would read all that again.
+    #[seeded_bug(WatchBug::ReleasedPastBatch, member.next.max(next) => member.next.max(next).next())]
+    fn release_streams(&mut self, full: &HashSet<*const Queue>, next: Revision) {
+        let is_blocked = |member: &Member| full.contains(&Arc::as_ptr(&member.watcher.queue));
+        let (mut blocked, waiting): (Vec<_>, Vec<_>) =
+            take(&mut self.waiting).into_iter().partition(is_blocked);
+        self.waiting = waiting.into();
+        let mut emptied = Vec::new();
+        for (id, group) in &mut self.groups {
+            blocked.extend(group.members.extract_if(.., |member| is_blocked(member)));
+            emptied.extend(group.members.is_empty().then_some(*id));
+        }
+        emptied.into_iter().for_each(|id| self.remove_if_empty(id));
+        for member in blocked {
+            let next = member.next.max(next);
+            self.leaving.push((Member { next, ..member }, Exit::Blocked));
+        }
     }
 
     /// Lets up to `count` watchers leave, at the beginning of the batch.

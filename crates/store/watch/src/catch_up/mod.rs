@@ -22,6 +22,8 @@ use std::task::Waker;
 
 /// Maximum number of passes for one source. With two, a long pass does not hold up the watchers that come after it.
 const PASSES_MAX: usize = 2;
+/// Watchers within this many revisions of the ring get a further pass, so that long replays never hold them up.
+const NEAR_REVISIONS: i64 = 256;
 /// Maximum number of watchers in a pass. Each takes about as much memory there as in the hub.
 const WATCHERS_MAX: usize = 1 << 17;
 
@@ -31,6 +33,8 @@ enum Source {
     /// It is a large revision that has just been published.
     Large,
     Ring,
+    /// The newest part of the store, while all passes for the whole store are taken.
+    NearRing,
     Store,
     Compacted,
 }
@@ -70,7 +74,7 @@ impl Shared {
         for _ in 0..self.with_state(|state, _| state.unread_large.len()) {
             passes.0.extend(self.begin_pass(Source::Large));
         }
-        for source in [Source::Ring, Source::Store, Source::Compacted] {
+        for source in [Source::Ring, Source::Store, Source::NearRing, Source::Compacted] {
             let running = passes.0.iter().filter(|pass| pass.source == source).count();
             if running < PASSES_MAX {
                 passes.0.extend(self.begin_pass(source));
@@ -123,6 +127,7 @@ impl State {
                 return Some((large.view(), large.revision()..large.revision().next()));
             }
             Source::Ring => in_ring..self.revision.next(),
+            Source::NearRing => compacted.max(Revision(in_ring.0 - NEAR_REVISIONS)).min(in_ring)..in_ring,
             Source::Store => compacted.min(in_ring)..in_ring,
             Source::Compacted => {
                 self.note_overtaken(compacted);

@@ -20,6 +20,11 @@ impl HeldViews {
         revision
     }
 
+    pub(crate) fn release_all(&mut self) {
+        let revisions = self.0.drain(..).filter_map(|(revision, _)| revision.upgrade());
+        revisions.for_each(|revision| revision.release_view());
+    }
+
     /// Releases the views that are due, and returns when the next one is.
     pub(crate) fn tick(&mut self, now: Duration) -> Option<Duration> {
         self.0.retain_mut(|(revision, end)| match revision.upgrade() {

@@ -196,8 +196,12 @@ fn a_long_pass_holds_up_nobody_else() {
     let mut world = without_ring();
     world.store.limit_revision_bytes(10_000);
     let recent = fill(&mut world, 10_000);
-    let (_slow, mut slow) = open(&world, [request(key(9999), "", 2)]);
-    world.hub.tick(world.now).unwrap();
+    let replay = || {
+        let stream = open(&world, [request(key(9999), "", 2)]);
+        world.hub.tick(world.now).unwrap();
+        stream
+    };
+    let [(_slow, mut slow), _second, _third] = [replay(), replay(), replay()];
     let (_sender, mut responses) = open(
         &world,
         [request(key(9999), "", recent), request("live".into(), "", 0)],
@@ -212,6 +216,51 @@ fn a_long_pass_holds_up_nobody_else() {
         ),
         (1, 0)
     );
+}
+
+/// Fault: each time the queue is full, the pass reads on to the end for the stream's other watchers.
+#[test]
+fn a_full_queue_does_not_cost_the_history_again() {
+    const KEYS: usize = 400;
+    let mut world = World::new(Options {
+        ring_revisions_max: 0,
+        queue_bytes_max: 3 << 20,
+        ..Options::default()
+    });
+    for number in 0..KEYS {
+        world.write(&[Op::Put(key(number), "v".repeat(100_000))]);
+    }
+    let (_sender, mut responses) = open(&world, (0..KEYS).map(|number| request(key(number), "", 2)));
+    let mut received = 0;
+    while received < KEYS {
+        world.settle();
+        received += events(&world::drain(&mut responses));
+    }
+    let read = world.hub.history_revisions() as usize;
+    assert!(read < 2 * KEYS, "{read}");
+}
+
+/// Fault: a client that doesn't read keeps compacted rows on a disk that is running out of space.
+#[test]
+fn released_views_end_only_the_watches_of_compacted_revisions() {
+    for is_compacted in [false, true] {
+        let mut world = World::new(Options::default());
+        fill(&mut world, 3000);
+        world.store.limit_revision_bytes(10_000);
+        let (_sender, mut responses) = open(&world, [request("k/".into(), "k0", 0)]);
+        world.write(&[Op::Delete(KeyRange::prefix("k/".into()))]);
+        world.settle();
+        let later = put(&mut world, "other");
+        if is_compacted {
+            world.compact(later).unwrap();
+        }
+        world.hub.release_views();
+        let received = world::drain(&mut responses);
+        match is_compacted {
+            true => assert!(received.iter().all(|response| response.canceled) && !received.is_empty()),
+            false => assert_eq!(events(&received), 3000),
+        }
+    }
 }
 
 /// Fault: with a write between any two steps, many watchers never become synced.
