@@ -53,17 +53,18 @@ impl CompactWhenFull {
         let (store, history) = (&node.state.store, &node.history);
         store.measure_live_size(&|| node.is_stopping())?;
         // Measuring can take long, and no revision may appear older than it is.
-        self.ages.note(store.view().revision(), node.clock.now());
+        let live = store.live_and_history_size().map_or(0, |(live, _)| live);
+        self.ages.note(store.view().revision(), live, node.clock.now());
         if now >= self.disk.1 {
             let free = history.free_bytes.get().and_then(|measure| measure());
             let own = node.store.backend().sizes()?.disk;
             self.disk = (free.map(|free| free.saturating_add(own)), now + NEAR_INTERVAL);
+            if free.is_some_and(|free| free < own) {
+                node.hub.release_views();
+            }
         }
-        let space = Space {
-            quota: node.quota.bytes().unwrap_or(u64::MAX),
-            disk: self.disk.0,
-            live: store.live_and_history_size().map_or(0, |(live, _)| live),
-        };
+        // Without compression, so that the checks are frequent before the next writes could fill the disk.
+        let space = self.space(node.quota.bytes().unwrap_or(u64::MAX), live);
         history.size_max.store(space.size_max(), Ordering::Relaxed);
         let extended = space.extended_size_max();
         history.extended_size_max.store(extended, Ordering::Relaxed);
@@ -78,6 +79,15 @@ impl CompactWhenFull {
             self.compact(now)?;
         }
         Ok(())
+    }
+
+    fn space(&self, quota: u64, live: u64) -> Space {
+        Space {
+            quota,
+            disk: self.disk.0,
+            live,
+            recent_live: self.ages.recent_live(),
+        }
     }
 
     #[seeded_bug(CompactionBug::CompactsBesideEtcd, node.options.peers.has_etcd_members() => false)]
@@ -99,8 +109,10 @@ impl CompactWhenFull {
         let (Some((live, history)), Some(quota)) = (sizes, node.agreed_history_quota()) else {
             return Ok(());
         };
-        let disk = self.disk.0;
-        let space = Space { quota, disk, live }.for_compaction(node.state.alarms().no_space());
+        let space = self
+            .space(quota, live)
+            .with_compression(live + history, node.store.backend().sizes()?.disk)
+            .for_compaction(node.state.alarms().no_space());
         let (Some(target), Ok(voter)) = (self.target(space, &view, history)?, node.as_voter()) else {
             return Ok(());
         };

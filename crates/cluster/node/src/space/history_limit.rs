@@ -121,9 +121,31 @@ pub(crate) struct Space {
     /// engine removes compacted rows.
     pub(crate) disk: Option<u64>,
     pub(crate) live: u64,
+    /// The most that the live keys took during the last [`UNDO_TIME`].
+    pub(crate) recent_live: u64,
+}
+
+seeded_bugs::declare! {
+    /// Bugs that the model of a disk must find.
+    pub enum DiskBug {
+        /// History is discarded although it takes almost no space.
+        CompressionIgnored,
+        /// A deletion lowers the limit, and so makes itself final.
+        DeletionLowersLimit,
+    }
 }
 
 impl Space {
+    /// Measures the disk in uncompressed bytes, like everything else, for a store that takes `stored` bytes for its `in_use`.
+    #[seeded_bug(DiskBug::CompressionIgnored, return self)]
+    pub(crate) fn with_compression(self, in_use: u64, stored: u64) -> Space {
+        let ratio = (in_use as f64 / stored.max(1) as f64).max(1.0);
+        Space {
+            disk: self.disk.map(|disk| (disk as f64 * ratio) as u64),
+            ..self
+        }
+    }
+
     /// Leaves out a quota that the live keys fill by themselves, because no compaction would let a write through.
     #[seeded_bug(CompactionBug::CompactsInVain, return self)]
     pub(crate) fn for_compaction(self, has_alarm: bool) -> Space {
@@ -139,10 +161,14 @@ impl Space {
         self.quota.min(self.size_on_disk(4))
     }
 
-    /// Returns the limit while a recent deletion is kept. Half of the overshoot remains for bursts.
+    /// Returns the limit while a recent deletion is kept. Half of the overshoot remains for bursts. The deleted keys already
+    /// had their place on the disk.
+    #[seeded_bug(DiskBug::DeletionLowersLimit, self.recent_live => 0)]
     pub(crate) fn extended_size_max(self) -> u64 {
         let extra = self.quota.min(overshoot(self.quota) / 2);
-        self.quota.saturating_add(extra).min(self.size_on_disk(3))
+        let live = self.live.max(self.recent_live);
+        let on_disk = Space { live, ..self }.size_on_disk(3);
+        self.quota.saturating_add(extra).min(on_disk)
     }
 
     #[seeded_bug(CompactionBug::DiskIgnored, return u64::MAX)]
@@ -157,22 +183,34 @@ impl Space {
 /// The revisions that this member had during the last [`UNDO_TIME`], and the one before. After a start, all are recent.
 #[derive(Default)]
 pub(crate) struct Ages {
-    samples: VecDeque<(Revision, Duration)>,
+    samples: VecDeque<Sample>,
     old: Revision,
 }
 
+struct Sample {
+    revision: Revision,
+    at: Duration,
+    /// The most that the live keys took from then until the next sample.
+    live: u64,
+}
+
 impl Ages {
-    pub(crate) fn note(&mut self, revision: Revision, now: Duration) {
-        if self
-            .samples
-            .back()
-            .is_none_or(|(_, at)| now >= *at + UNDO_TIME / 100)
-        {
-            self.samples.push_back((revision, now));
+    pub(crate) fn note(&mut self, revision: Revision, live: u64, now: Duration) {
+        match self.samples.back_mut() {
+            Some(last) if now < last.at + UNDO_TIME / 100 => last.live = last.live.max(live),
+            _ => self.samples.push_back(Sample {
+                revision,
+                at: now,
+                live,
+            }),
         }
-        while let Some((old, _)) = self.samples.pop_front_if(|(_, at)| now >= *at + UNDO_TIME) {
-            self.old = old;
+        while let Some(old) = self.samples.pop_front_if(|sample| now >= sample.at + UNDO_TIME) {
+            self.old = old.revision;
         }
+    }
+
+    pub(crate) fn recent_live(&self) -> u64 {
+        self.samples.iter().map(|sample| sample.live).max().unwrap_or(0)
     }
 
     #[seeded_bug(CompactionBug::DeletionNotKept, return false)]
@@ -286,6 +324,7 @@ mod tests {
                 quota: quota.saturating_mul(MIB),
                 disk: disk.map(|disk| disk * MIB),
                 live: live * MIB,
+                recent_live: 0,
             };
             [space.size_max(), space.extended_size_max()].map(|bytes| bytes / MIB)
         };
@@ -295,6 +334,40 @@ mod tests {
         assert_eq!(limits(u64::MAX, Some(1300), 100), [400, 500]);
         assert_eq!(limits(2048, Some(90), 100), [116, 116]);
     }
+
+    /// Fills disks with stores that compress more or less, and then deletes all keys.
+    fn disks_lose_history_only_for_real_space() -> bool {
+        const MIB: u64 = 1 << 20;
+        let cases = (1..20).flat_map(|stored| [1, 3, 100].map(|ratio| (stored * 50 * MIB, ratio)));
+        cases.into_iter().all(|(stored, ratio)| {
+            let in_use = stored * ratio;
+            let mut ages = Ages::default();
+            ages.note(Revision(2), in_use, Duration::ZERO);
+            let mut after_deletion = |now| {
+                ages.note(Revision(3), 0, now);
+                let space = Space {
+                    quota: u64::MAX,
+                    disk: Some(1010 * MIB),
+                    live: 0,
+                    recent_live: ages.recent_live(),
+                };
+                space.with_compression(in_use, stored)
+            };
+            let [early, late] = [UNDO_TIME / 2, UNDO_TIME].map(&mut after_deletion);
+            (early.size_max() < in_use) == (stored > 1010 * MIB / 4)
+                && (in_use + 1..1010 * MIB * ratio).contains(&early.extended_size_max())
+                && (late.extended_size_max() < in_use) == (stored > 1010 * MIB / 3)
+        })
+    }
+
+    #[test]
+    fn a_disk_limits_what_it_stores_and_keeps_a_recent_deletion() {
+        assert!(disks_lose_history_only_for_real_space());
+    }
+
+    seeded_bugs::test_detection!(seeded_bugs_are_found, DiskBug, || {
+        !disks_lose_history_only_for_real_space()
+    });
 
     fn open() -> (Store, Writer) {
         let opened = Store::open(Arc::new(MemoryBackend::new()), mvcc::Options::default()).unwrap();
