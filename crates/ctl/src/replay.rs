@@ -58,6 +58,8 @@ impl Replay {
             range_end: range.range_end(),
             start_revision,
             prev_kv,
+            // One deletion can exceed any limit for a response.
+            fragment: true,
             ..Default::default()
         };
         Ok(Replay {

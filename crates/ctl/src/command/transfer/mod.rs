@@ -7,6 +7,7 @@ mod listing;
 mod review;
 mod revisions;
 pub(crate) mod rollback;
+mod saved;
 mod session;
 mod time;
 

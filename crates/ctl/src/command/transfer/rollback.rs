@@ -2,7 +2,7 @@
 
 use super::review::{Review, ReviewFlags};
 use super::session::{self, OTHER_SOURCES, Session, failure, history_failure};
-use super::{revisions, time};
+use super::{revisions, saved, time};
 use crate::context::Context;
 use crate::exit::{Cause, Failure, Result};
 use crate::manual::Page;
@@ -10,12 +10,10 @@ use crate::progress::Counter;
 use crate::{go, shell};
 use bytes::Bytes;
 use clap::Args;
-use key_file::{Syntax, Writer};
 use model::KeyRange;
 use restore_prefix::{Change, ChangeError, Pages, Revisions, Sorted, Sorter};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
 
 /// Documentation of the command.
 pub(crate) const PAGES: &[Page] = &[Page {
@@ -143,7 +141,7 @@ fn roll_back(session: &mut Session, flags: &ReviewFlags, prefix: Bytes, revision
         .as_ref()
         .is_err_and(|failure| matches!(failure.cause(), Some(Cause::DoubtfulPrefix)));
     if !matches!(is_done, Ok(true)) && !is_refused {
-        match keep(&old, &review.prefix, revision) {
+        match saved::keep(old.iter(), &review.prefix, revision) {
             Ok(path) => print_error!(
                 "The old keys are saved in case revision {revision} gets compacted. Delete the file, or apply it with:\n  \
                  {} import {} --prune --replace-all{}",
@@ -175,25 +173,4 @@ fn download(session: &mut Session, range: &KeyRange, revision: i64) -> Result<So
         counter.add();
     }
     sorter.finish().map_err(failure)
-}
-
-/// Saves the keys as an export that only this user can read. Kubernetes keeps just five to ten minutes of history, so
-/// a second attempt may come too late.
-fn keep(old: &Sorted, prefix: &[u8], revision: i64) -> std::io::Result<PathBuf> {
-    let name = format!("quorate-revision-{revision}-");
-    let mut file = tempfile::Builder::new()
-        .prefix(&name)
-        .suffix(".json")
-        .tempfile()?;
-    let mut writer = Writer::new(&mut file, Syntax::Json, prefix)?;
-    let mut counter = Counter::new("Saving", None);
-    for kv in old.iter() {
-        let kv = kv?;
-        if kv.lease == 0 {
-            writer.add(&kv.key, &kv.value)?;
-        }
-        counter.add();
-    }
-    writer.finish()?;
-    Ok(file.keep()?.1)
 }

@@ -446,3 +446,40 @@ async fn the_list_of_revisions_continues_before_a_recovery() {
         assert_eq!(list.matches("app/before").count(), 1, "{list}");
     }
 }
+
+/// Faults: a deletion is too large for one response, or an undo that fills the store loses the values that it has not written.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_deletion_is_read_whole_and_saved_if_its_undo_fails() {
+    let it = Fixture::new(
+        Setup::default()
+            .flag("--quota-backend-bytes=8000000")
+            .start(1)
+            .await,
+    );
+    let mut client = it.cluster.client().await;
+    for number in 0..50 {
+        client
+            .put(format!("app/{number}"), "v".repeat(100_000), None)
+            .await
+            .unwrap();
+    }
+    it.check("del --prefix app/", 0, "50");
+    let failed = it.check(
+        "rollback --change 52 --yes --max-recv-bytes=3000000",
+        1,
+        "space exceeded",
+    );
+    it.check("del --prefix app/", 0, "");
+    let now = client
+        .get("app/", None)
+        .await
+        .unwrap()
+        .header()
+        .unwrap()
+        .revision();
+    it.check(&format!("compaction {now} --physical"), 0, "");
+    it.check("defrag", 0, "");
+    it.check("alarm disarm", 0, "");
+    let file = failed.split(' ').find(|word| word.ends_with(".json")).unwrap();
+    it.check(&format!("import {file} --yes"), 0, "Changed 50");
+}
