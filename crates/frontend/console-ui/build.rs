@@ -75,7 +75,7 @@ fn redirects(book: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Copies files without their JSDoc comments, which browsers don't need. Line numbers stay the same.
+/// Copies files without their JSDoc comments and their indentation, which browsers don't need. Line numbers stay the same.
 fn copy_without_docs(path: &Path, out: &Path) -> std::io::Result<()> {
     if path.is_dir() {
         std::fs::create_dir_all(out.join(path))?;
@@ -88,9 +88,13 @@ fn copy_without_docs(path: &Path, out: &Path) -> std::io::Result<()> {
         was_in_block || in_block || line.starts_with("/** ") && line.find("*/") == Some(line.len() - 2)
     };
     let text = String::from_utf8_lossy(&std::fs::read(path)?).into_owned();
-    let lines = text
-        .split_inclusive('\n')
-        .map(|line| if is_doc(line.trim()) { "\n" } else { line });
+    let lines = text.split_inclusive('\n').map(|line| {
+        if is_doc(line.trim()) {
+            "\n"
+        } else {
+            line.trim_start_matches(' ')
+        }
+    });
     std::fs::write(out.join(path), lines.collect::<String>())
 }
 
