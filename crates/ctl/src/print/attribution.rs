@@ -179,6 +179,7 @@ pub(crate) fn locks(locks: &[LockQueue], owners: &OwnersResponse) -> String {
             let key = known.get(&(&claim.key[..], claim.create_revision));
             let (state, start_ms) = match position {
                 _ if !is_confirmed => (UNKNOWN, key.map(|key| key.created_ms)),
+                0 if lock.is_partial => (UNKNOWN, key.map(|key| key.created_ms)),
                 0 if claim.value.is_empty() => ("holding", key.map(|key| key.held_since_ms)),
                 0 => ("leading", key.map(|key| key.held_since_ms)),
                 _ => ("waiting", key.map(|key| key.created_ms)),
@@ -417,7 +418,7 @@ mod tests {
             name: "job".into(),
             claims: [1, 2, 3].map(claim).into(),
             count: 5,
-            is_election: false,
+            ..LockQueue::default()
         };
         let expected = r"
 NAME  STATE    FOR      TTL      USER     ADDRESS   LIBRARY    LEASE             VALUE
@@ -426,7 +427,12 @@ job   waiting  50 s     8 s      cron     10.0.0.7  a\n\u{1b}  0000000000000002
 job   waiting  unknown  unknown  unknown  unknown   unknown    0000000000000003
 job   2 more
 ";
-        assert_eq!(locks(&[lock], &owners), expected.trim_start());
+        assert_eq!(locks(std::slice::from_ref(&lock), &owners), expected.trim_start());
+        let partial = LockQueue {
+            is_partial: true,
+            ..lock
+        };
+        assert!(!locks(&[partial], &owners).contains("holding"));
     }
 
     /// Fault: instances that are named after their leases get a leader, or an election is listed as a service.
@@ -441,7 +447,7 @@ job   2 more
                 value: "10.0.0.1".into(),
             }],
             count: 1,
-            is_election: false,
+            ..LockQueue::default()
         };
         let state = |lock: &LockQueue| {
             let table = locks(std::slice::from_ref(lock), &OwnersResponse::default());

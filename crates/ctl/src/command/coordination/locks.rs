@@ -91,6 +91,9 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
              In an election, the first key is the leader."
         );
     }
+    if whole.locks.iter().any(|lock| lock.is_partial) {
+        print_error!("To see who holds a lock, you need to be able to read all keys below its name.");
+    }
     if whole
         .locks
         .iter()

@@ -267,7 +267,8 @@ impl Row {
         let time = self.time();
         let key = padded(&go::quote(&self.first_key), key_width);
         let user = match (self.author.kind(), self.author.user.as_bytes()) {
-            (Kind::Write, []) => "-".to_owned(),
+            (Kind::Write, []) if self.author.message.is_empty() => "-".to_owned(),
+            (Kind::Write, []) => "anonymous".to_owned(),
             (Kind::Write, user) => printable(user),
             (Kind::LeaseEnded, _) => "(lease ended)".to_owned(),
             (Kind::Unknown, _) => "unknown".to_owned(),

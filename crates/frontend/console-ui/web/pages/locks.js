@@ -82,22 +82,26 @@ function isBlocker(name, { key, lease = 0 }) {
   return atob(key) !== `${atob(name)}/${BigInt.asUintN(64, BigInt(lease)).toString(16)}`;
 }
 
-// The instances of a service can have the same keys as candidates, so nobody is called the leader, and nothing can be released.
-function unconfirmed(name, claims) {
+// Nobody is called the holder or the leader, and nothing can be released.
+function unconfirmed(name, claims, reason) {
   const row = ({ key, value }) =>
     h('li', { key }, h('span', { class: 'claim' }, h('span', { class: 'mono key' }, bytesText(value, 200)), keyLink(key)));
   return h(
     'section',
     { class: 'card lock', key: name },
     h('h2', { class: 'mono key' }, bytesText(name, 300)),
-    h('p', { class: 'muted' }, 'An election or a service: no member remembers how these keys were created. The oldest is first.'),
+    h('p', { class: 'muted' }, reason, ' The oldest is first.'),
     h('ol', { class: 'claims' }, claims.map(row)),
   );
 }
 
-function lock({ name, claims: entries = [], count: total, is_election: isElection }) {
+function lock({ name, claims: entries = [], count: total, is_election: isElection, is_partial: isPartial }) {
   const claims = entries.filter((item) => !isBlocker(name, item));
-  if (!isElection && claims.every((item) => item.value)) return unconfirmed(name, claims);
+  if (isPartial) return unconfirmed(name, claims, 'You can read only some keys of this queue, so its holder is unknown.');
+  // The instances of a service can have the same keys as candidates.
+  if (!isElection && claims.every((item) => item.value)) {
+    return unconfirmed(name, claims, 'An election or a service: no member remembers how these keys were created.');
+  }
   const holder = claims[0] === entries[0] ? claims[0] : undefined;
   const more = Number(total) - entries.length;
   const waiting = claims.length + more - (holder ? 1 : 0);

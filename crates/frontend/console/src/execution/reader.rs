@@ -74,6 +74,11 @@ impl<'a> Reader<'a> {
         self.access().keys.iter().any(|range| range.contains(key))
     }
 
+    /// Returns whether the caller may read every key in a range.
+    pub(crate) fn may_read_all(&self, keys: &KeyRange) -> bool {
+        ranges::intersect(&self.access().keys, keys) == std::slice::from_ref(keys)
+    }
+
     /// Returns the revision to read at: the latest for 0 or less. Fails if it cannot be read.
     pub fn resolve(&self, revision: i64) -> Result<i64> {
         let latest = self.access().source.latest(revision.max(0))?;

@@ -185,6 +185,7 @@ async fn queue(reader: &Reader<'_>, name: &Bytes, leases: &[LeaseId]) -> Result<
         count,
         // The keys do not show that.
         is_election: false,
+        is_partial: !reader.may_read_all(&Queue::new(name).keys()),
     }))
 }
 

@@ -254,7 +254,7 @@ async fn a_large_import_is_one_change_beside_etcd() {
     let list = ctl.ok(&["rollback", "app/", "--limit=3"]);
     let row = list.lines().nth(3).unwrap();
     assert!(
-        row.contains(" 11 ") && row.contains(" 199 ") && row.ends_with("-: \"v7\""),
+        row.contains(" 11 ") && row.contains(" 199 ") && row.ends_with("anonymous: \"v7\""),
         "{list}"
     );
     assert!(

@@ -271,3 +271,24 @@ async fn a_certificate_user_sees_their_roles() {
     wait_for_match(&mut tab, "tr", "^shop read and write shop/…$").await;
     wait_for_all(&mut tab, "header .user", &["shop"]).await;
 }
+
+/// Fault: a waiter is called the holder, because the user can't see the key that it waits for.
+#[needs(chromium)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partly_readable_lock_has_no_holder() {
+    let browser = Browser::start().expect("Chromium is installed");
+    let cluster = start(1).await;
+    let mut client = cluster.client().await;
+    client.put("job/note", "older", None).await.unwrap();
+    let lease = client.lease_grant(600, None).await.unwrap().id();
+    let key = format!("job/{lease:x}");
+    let leased = etcd_client::PutOptions::new().with_lease(lease);
+    client.put(key.clone(), "", Some(leased)).await.unwrap();
+    run(&cluster, &format!("role grant-permission ada read {key}"));
+    run(&cluster, "auth enable");
+    let mut tab = browser.tab().await;
+    tab.open(&address(&cluster.members[0], "locks")).await;
+    log_in_as(&mut tab, "ada", "word").await;
+    tab.wait_for_text("its holder is unknown").await;
+    assert_gone(&mut tab, "Held for").await;
+}
