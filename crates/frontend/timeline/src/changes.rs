@@ -163,7 +163,10 @@ impl Changes {
                 });
             }
         }
-        if let Some(new_leader) = self.new_leader.take() {
+        if let Some(new_leader) = self
+            .new_leader
+            .take_if(|new| !new.awaits_leader(time_ms, members))
+        {
             new_leader.record(time_ms, members, events);
         }
     }

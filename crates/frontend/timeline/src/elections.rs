@@ -7,6 +7,8 @@ use model::pb::quorate::console::v1::{Leadership, MemberOverview};
 
 /// Time before an election in which a handover or a restart explains it, and after it in which it is still news.
 const CAUSE_MS: i64 = 5000;
+/// Time in which a leader that has just started begins to report its status.
+const PATIENCE_MS: i64 = 30_000;
 /// By how much a slow response can move the time of an election.
 const ERROR_MS: i64 = 1000;
 
@@ -31,6 +33,17 @@ pub(crate) struct NewLeader {
 }
 
 impl NewLeader {
+    /// Returns whether to ask again. Only the first leader knows whether its election is news, and it reports its status a
+    /// moment after it has begun to lead.
+    pub(crate) fn awaits_leader(&self, time_ms: i64, members: &[MemberOverview]) -> bool {
+        let is_silent = |member: &MemberOverview| member.status.is_none() && !member.runs_etcd;
+        self.previous.is_none()
+            && time_ms < self.now.time_ms + PATIENCE_MS
+            && members
+                .iter()
+                .any(|member| member.id == self.now.leader && is_silent(member))
+    }
+
     /// Records the election, if there was one. `members` have responded at `time_ms`.
     pub(crate) fn record(&self, time_ms: i64, members: &[MemberOverview], events: &mut Events) {
         let Led {
@@ -64,7 +77,8 @@ impl NewLeader {
                 .iter()
                 .filter(|old| old.time_ms >= elected_ms - ERROR_MS);
             let is_known = later.any(|old| old.kind() == Election && old.member == leader);
-            leader == self.own || (elected_ms >= heard_ms - CAUSE_MS && !is_known)
+            let is_first = events.all().iter().all(|old| old.kind() != Election);
+            leader == self.own || is_first || (elected_ms >= heard_ms - CAUSE_MS && !is_known)
         });
         if is_news {
             let earlier_ms = elected_ms.filter(|elected_ms| *elected_ms < heard_ms - ERROR_MS);

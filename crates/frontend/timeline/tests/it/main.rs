@@ -210,6 +210,20 @@ fn a_restart_is_no_election() {
     assert_eq!(cluster.second(), [started, "3 Elected leader (term 3)."]);
 }
 
+/// Fault: the first election is missing, because the leader did not answer the first poll.
+#[test]
+fn the_first_election_waits_for_its_leader() {
+    let mut cluster = Cluster::new();
+    cluster.changes = Changes::default();
+    cluster.time_ms += 60_000;
+    cluster.state.term += 1;
+    let status = cluster.members[2].status.take();
+    assert!(cluster.second().iter().all(|line| !line.contains("Elected")));
+    cluster.members[2].status = status;
+    cluster.report_leadership(1300, false);
+    assert_eq!(cluster.second(), ["3 Elected leader (term 3)."]);
+}
+
 /// Fault: a leader that hands over and stops looks like one that has crashed.
 #[test]
 fn the_successor_tells_a_handover_from_a_crash() {
