@@ -41,8 +41,9 @@ impl Plan {
             }
             // Only an estimate, because stores compress their data and reuse free space.
             warnings.push(format!(
-                "These changes need about {} KiB of space, but the cluster's quota leaves only {} KiB. Unless the members \
-                 have compact-when-full, they will probably stop halfway and raise the NOSPACE alarm. Free some space, or raise quota-backend-bytes.",
+                "These changes need about {} KiB of space, but the cluster's quota leaves only {} KiB. They may stop \
+                 halfway and raise the NOSPACE alarm. With compact-when-full, that only happens if the current data doesn't fit. \
+                 Free some space, or raise quota-backend-bytes.",
                 needed.div_ceil(1024),
                 free / 1024
             ));

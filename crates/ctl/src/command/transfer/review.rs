@@ -3,10 +3,10 @@
 use super::saved;
 use super::session::{Session, failure, keys};
 use crate::exit::{Cause, Failure, Result};
+use crate::go;
 use crate::output::print_line;
 use crate::print::console::value_difference;
 use crate::progress::Counter;
-use crate::{go, shell};
 use bytes::Bytes;
 use clap::Args;
 use client::Outcome;
@@ -174,32 +174,23 @@ impl Review<'_> {
         check: &dyn Fn(&mut Session, &Plan, usize, usize) -> Result,
     ) -> Result<Summary> {
         let mut summary = Summary::default();
-        let undone = match &wanted {
-            Goal::Undo(change) => change.revisions.iter().next(),
-            Goal::Keys(_) => None,
-        };
+        let is_undo = matches!(wanted, Goal::Undo(_));
         let plan = self.compare(session, wanted, &mut summary)?;
         check(session, &plan, summary.delete, summary.change + summary.unchanged)
             .map_err(|refusal| refusal.with_line(Some(UNCHANGED)))?;
         self.announce(session, &plan, &summary)?;
         let mut result = self.rehearse(session, &plan);
         if result.is_ok() && plan.writes() > 0 && !self.flags.dry_run {
-            result = self
-                .confirm(&summary)
-                .and_then(|()| self.apply(session, &plan, &mut summary));
-        }
-        if let Some(first) = undone.filter(|_| result.is_err() && summary.undo_revision.is_some()) {
-            match saved::keep(plan.versions(), &self.prefix, first - 1) {
-                Ok(path) => print_error!(
-                    "The old values are saved in case change {first} gets compacted. Delete the file, or review it with:\n  \
-                     {} import {} --dry-run",
-                    session.program,
-                    shell::quote(path.as_os_str().as_encoded_bytes())
-                ),
-                Err(error) => {
-                    print_error!("Warning: cannot save the values from before change {first}: {error}")
+            result = self.confirm(&summary).and_then(|()| {
+                let is_at_risk = !self.is_import && !plan.is_atomic();
+                let copy = is_at_risk.then(|| saved::safeguard(&plan, &self.prefix, &session.program));
+                let result = self.apply(session, &plan, &mut summary);
+                // After its failure, a rollback to a revision saves all keys of that revision.
+                if let Some(path) = copy.flatten().filter(|_| result.is_ok() || !is_undo) {
+                    _ = std::fs::remove_file(path);
                 }
-            }
+                result
+            });
         }
         if session.is_json {
             let mut report = json!({

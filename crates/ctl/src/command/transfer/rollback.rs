@@ -141,7 +141,7 @@ fn roll_back(session: &mut Session, flags: &ReviewFlags, prefix: Bytes, revision
         .as_ref()
         .is_err_and(|failure| matches!(failure.cause(), Some(Cause::DoubtfulPrefix)));
     if !matches!(is_done, Ok(true)) && !is_refused {
-        match saved::keep(old.iter(), &review.prefix, revision) {
+        match saved::keep(old.iter(), &review.prefix, &format!("revision-{revision}")) {
             Ok(path) => print_error!(
                 "The old keys are saved in case revision {revision} gets compacted. Delete the file, or apply it with:\n  \
                  {} import {} --prune --replace-all{}",

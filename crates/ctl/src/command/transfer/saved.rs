@@ -2,20 +2,20 @@
 //! minutes of it, and in a full store, the first attempt's own writes can push it out.
 
 use crate::progress::Counter;
+use crate::shell;
 use key_file::{Syntax, Writer};
-use restore_prefix::Kv;
+use restore_prefix::{Kv, Plan};
 use std::io;
 use std::path::PathBuf;
 
-/// Saves keys of a revision as an export that only this user can read. Leaves out deletions, and keys with leases.
+/// Saves keys as an export that only this user can read. Leaves out deletions, and keys with leases.
 pub(super) fn keep(
     keys: impl Iterator<Item = io::Result<Kv>>,
     prefix: &[u8],
-    revision: i64,
+    name: &str,
 ) -> io::Result<PathBuf> {
-    let name = format!("quorate-revision-{revision}-");
     let mut file = tempfile::Builder::new()
-        .prefix(&name)
+        .prefix(&format!("quorate-{name}-"))
         .suffix(".json")
         .tempfile()?;
     let mut writer = Writer::new(&mut file, Syntax::Json, prefix)?;
@@ -29,4 +29,17 @@ pub(super) fn keep(
     }
     writer.finish()?;
     Ok(file.keep()?.1)
+}
+
+/// Saves the values of a plan before its first write, so that they also outlive a Ctrl-C. A failure is no reason to give up.
+pub(super) fn safeguard(plan: &Plan, prefix: &[u8], program: &str) -> Option<PathBuf> {
+    let saved = keep(plan.versions(), prefix, "undo");
+    match &saved {
+        Ok(path) => print_error!(
+            "Until this has finished, the old values are also in a file:\n  {program} import {} --dry-run",
+            shell::quote(path.as_os_str().as_encoded_bytes())
+        ),
+        Err(error) => print_error!("Warning: cannot save the old values in a file: {error}"),
+    }
+    saved.ok()
 }
