@@ -60,16 +60,21 @@ impl Source {
         let endpoints = &values.discovery_endpoints;
         let (url, domain) = (values.discovery.clone(), values.discovery_srv.clone());
         let sources = [
-            !["", DEFAULT_INITIAL_CLUSTER].contains(&&*values.initial_cluster),
-            !domain.is_empty(),
-            !endpoints.is_empty(),
-            !url.is_empty(),
+            (
+                "initial-cluster",
+                !["", DEFAULT_INITIAL_CLUSTER].contains(&&*values.initial_cluster),
+            ),
+            ("discovery", !url.is_empty()),
+            ("discovery-endpoints", !endpoints.is_empty()),
+            ("discovery-srv", !domain.is_empty()),
         ];
-        if sources.into_iter().filter(|is_set| *is_set).count() > 1 {
-            return invalid(
-                "multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \
-                 \"discovery-endpoints\" or \"discovery-srv\"",
-            );
+        let given = sources.into_iter().filter(|(_, is_set)| *is_set);
+        let given = Vec::from_iter(given.map(|(name, _)| format!("{name:?}")));
+        if given.len() > 1 {
+            return invalid(&format!(
+                "multiple discovery or bootstrap flags are set. Choose one of {}",
+                given.join(" or ")
+            ));
         }
         if endpoints.is_empty() != values.discovery_token.is_empty() {
             return invalid("both --discovery-token and --discovery-endpoints must be set");
@@ -186,6 +191,10 @@ mod tests {
         assert!(
             message("--initial-cluster a=http://a:1 --discovery-srv example.com")
                 .starts_with("multiple discovery or bootstrap flags are set")
+        );
+        assert!(
+            message("--initial-cluster a=http://a:1 --discovery http://b/c")
+                .ends_with(r#"one of "initial-cluster" or "discovery""#)
         );
         assert_eq!(
             message("--discovery-token t"),
