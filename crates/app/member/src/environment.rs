@@ -5,7 +5,7 @@ use crate::cluster::replacement::ask_leader;
 use crate::cluster::{discover, mixed_cluster, replica};
 use crate::data::continuous_backup;
 use crate::process::notify::{PeriodicNotification, ServiceManager};
-use crate::sockets::listeners::{self, Listeners};
+use crate::sockets::listeners::{self, ClientListeners, Listeners};
 use anyhow::{Context, bail};
 use config::Config;
 use config::address::texts;
@@ -46,7 +46,7 @@ pub struct Process<'a> {
 }
 
 struct Ports {
-    clients: Vec<gateway::Listener>,
+    clients: ClientListeners,
     /// The task that serves the peer URLs returns their connections when this is dropped.
     peer_server: (oneshot::Sender<()>, JoinHandle<Incoming>),
 }
@@ -91,7 +91,7 @@ impl<'a> Process<'a> {
     }
 
     /// Returns the listeners for clients and peers, after the start has opened them.
-    pub async fn into_ports(self) -> anyhow::Result<(Vec<gateway::Listener>, Incoming)> {
+    pub async fn into_ports(self) -> anyhow::Result<(ClientListeners, Incoming)> {
         let Ports { clients, peer_server } = self.ports.context("internal error: the ports are not open")?;
         drop(peer_server.0);
         Ok((clients, peer_server.1.await?))

@@ -14,6 +14,7 @@ use crate::process::host::Host;
 use crate::process::notify::{PeriodicNotification, ServiceManager};
 use crate::process::occupancy::Occupancy;
 use crate::process::signal;
+use crate::sockets::listeners::ClientListeners;
 use crate::traces::TraceExport;
 use anyhow::Context;
 use config::Config;
@@ -116,8 +117,7 @@ pub struct Running {
     status: Arc<StatusBridge>,
     traces: Option<TraceExport>,
     backup: Option<RunningBackup>,
-    /// The listeners for clients, until the gateway serves them.
-    clients: Vec<gateway::Listener>,
+    clients: ClientListeners,
     gateway: Option<Server<Result<(), gateway::Error>>>,
     /// Whether the gateway accepts connections.
     accepts: tokio::sync::watch::Sender<bool>,
@@ -260,7 +260,7 @@ impl Running {
             );
         }
         info!("ready to serve client requests");
-        log_listeners(config);
+        log_listeners(config, &self.clients);
         if let Some(reason) = monitor::lone_member_warning(&node, &listed_members(config)) {
             warn!(
                 reason,
@@ -373,7 +373,7 @@ impl Running {
         if stops_abruptly {
             options.drain_timeout = Duration::ZERO;
         }
-        let clients = self.clients.drain(..).map(|listener| {
+        let clients = self.clients.sockets.drain(..).map(|listener| {
             listener
                 .with_clients_after(self.is_open.subscribe())
                 .with_operators_after(self.accepts.subscribe())
@@ -551,14 +551,14 @@ fn listed_members(config: &Config) -> Vec<String> {
         .collect()
 }
 
-fn log_listeners(config: &Config) {
+fn log_listeners(config: &Config, clients: &ClientListeners) {
     let separate_http = !config.listen_client_http.is_empty();
     let traffic = if separate_http { "grpc" } else { "grpc+http" };
     let listeners = config.listen_client.iter().map(|address| (address, traffic));
     for (address, traffic) in
         listeners.chain(config.listen_client_http.iter().map(|address| (address, "http")))
     {
-        let address_text = address.to_string();
+        let address_text = clients.url(address);
         if address.scheme.is_tls() {
             info!(traffic, address = address_text, "serving client traffic securely");
         } else {

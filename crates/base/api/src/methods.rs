@@ -90,8 +90,10 @@ const fn check_row(method: Rpc) {
         "only a request that changes something can outdate cached reads"
     );
     assert!(
-        matches!(rules.learners, Learners::Refused) || matches!(rules.effect, Effect::None),
-        "learners serve only reads"
+        matches!(rules.learners, Learners::Refused)
+            || matches!(rules.effect, Effect::None)
+            || matches!(rules.quorum, Quorum::None),
+        "learners change only their own state"
     );
 }
 

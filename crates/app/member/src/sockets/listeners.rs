@@ -21,7 +21,28 @@ pub struct Listeners {
     /// Incoming connections from peers.
     pub peers: Vec<BoxStream<'static, io::Result<IncomingConnection>>>,
     /// Client listeners.
-    pub clients: Vec<Listener>,
+    pub(crate) clients: ClientListeners,
+}
+
+pub(crate) struct ClientListeners {
+    /// Empty once the gateway serves them.
+    pub(crate) sockets: Vec<Listener>,
+    /// The ports that the kernel has chosen for URLs with port 0, by their bind target.
+    chosen_ports: BTreeMap<String, u16>,
+}
+
+impl ClientListeners {
+    /// Returns the URL at which a configured one is served.
+    pub(crate) fn url(&self, address: &Address) -> String {
+        let text = address.to_string();
+        match (
+            self.chosen_ports.get(&address.bind_target()),
+            text.rsplit_once(':'),
+        ) {
+            (Some(port), Some((start, _))) => format!("{start}:{port}"),
+            _ => text,
+        }
+    }
 }
 
 impl Listeners {
@@ -49,7 +70,10 @@ impl Listeners {
         ] {
             list.iter().for_each(|address| addresses.add(address, protocols));
         }
-        let mut bound = addresses.bind(options).context("--listen-client-urls")?;
+        let mut chosen_ports = BTreeMap::new();
+        let mut bound = addresses
+            .bind(options, &mut chosen_ports)
+            .context("--listen-client-urls")?;
         let mut metrics_urls: Vec<_> = config.listen_metrics.iter().collect();
         metrics_urls.sort_by_key(|address| is_wildcard(address));
         for address in metrics_urls {
@@ -74,20 +98,23 @@ impl Listeners {
                     accept_peers(socket, tls_acceptor.clone().filter(|_| address.scheme.is_tls()))
                 })
                 .collect(),
-            clients: bound
-                .into_iter()
-                .map(|(bind_address, socket)| {
-                    match (clients.clone(), bind_address.secure, bind_address.plain) {
-                        (Some(clients), true, true) => {
-                            Listener::either(socket, bind_address.protocols, clients)
+            clients: ClientListeners {
+                chosen_ports,
+                sockets: bound
+                    .into_iter()
+                    .map(|(bind_address, socket)| {
+                        match (clients.clone(), bind_address.secure, bind_address.plain) {
+                            (Some(clients), true, true) => {
+                                Listener::either(socket, bind_address.protocols, clients)
+                            }
+                            (Some(clients), true, false) => {
+                                Listener::secure(socket, bind_address.protocols, clients)
+                            }
+                            _ => Listener::plain(socket, bind_address.protocols),
                         }
-                        (Some(clients), true, false) => {
-                            Listener::secure(socket, bind_address.protocols, clients)
-                        }
-                        _ => Listener::plain(socket, bind_address.protocols),
-                    }
-                })
-                .collect(),
+                    })
+                    .collect(),
+            },
         })
     }
 }
@@ -178,12 +205,22 @@ impl BindAddresses {
         entry.1.plain |= new.plain;
     }
 
-    fn bind(self, options: listen::Options) -> anyhow::Result<Vec<(BindAddress, gateway::Accept)>> {
+    fn bind(
+        self,
+        options: listen::Options,
+        chosen_ports: &mut BTreeMap<String, u16>,
+    ) -> anyhow::Result<Vec<(BindAddress, gateway::Accept)>> {
         let mut addresses: Vec<_> = self.0.into_values().collect();
         addresses.sort_by_key(|(address, _)| is_wildcard(address));
         addresses
             .into_iter()
-            .map(|(address, bind_address)| Ok((bind_address, bind(&address, options)?)))
+            .map(|(address, bind_address)| {
+                let socket = bind(&address, options)?;
+                if let (0, gateway::Accept::Tcp(listener)) = (address.port, &socket) {
+                    chosen_ports.insert(address.bind_target(), listener.local_addr()?.port());
+                }
+                Ok((bind_address, socket))
+            })
             .collect()
     }
 }

@@ -131,9 +131,9 @@ methods! {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
         Alarm "Alarm"                               Unary        None    User       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["maintenance/alarm"],
         Status "Status"                             Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Served   ["maintenance/status"],
-        Defragment "Defragment"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    None    Refused  ["maintenance/defragment"],
-        Hash "Hash"                                 Unary        None    Root       Never     Encoded   Requests Read        None   Refused   Kept    None    Refused  ["maintenance/hash"],
-        HashKv "HashKV"                             Unary        None    Root       Never     Encoded   Requests Read        None   Refused   Kept    None    Refused  ["maintenance/hashkv"],
+        Defragment "Defragment"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    None    Served   ["maintenance/defragment"],
+        Hash "Hash"                                 Unary        None    Root       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["maintenance/hash"],
+        HashKv "HashKV"                             Unary        None    Root       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["maintenance/hashkv"],
         Snapshot "Snapshot"                         ServerStream Any     Root       Responses Own       Requests Maintenance None   Refused   Kept    None    Served   ["maintenance/snapshot"],
         MoveLeader "MoveLeader"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    None    Refused  ["maintenance/transfer-leadership"],
         Downgrade "Downgrade"                       Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["maintenance/downgrade"],

@@ -80,7 +80,6 @@ impl Handle {
     /// Returns the hash of the keys up to a revision, 0 for the current one. Reads all keys, on a blocking thread. The
     /// hash of a revision stays the same after the history is compacted up to it.
     pub async fn hash_kv(&self, revision: Revision, caller: &Caller) -> Result<pb::HashKvResponse> {
-        self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
         self.catch_up_with_followers().await;
         self.compute_hash(move |store| store.hash_kv_cached(revision))
@@ -115,7 +114,6 @@ impl Handle {
 
     /// Returns the hash of the whole replicated state.
     pub async fn hash(&self, caller: &Caller) -> Result<pb::HashResponse> {
-        self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
         self.catch_up_with_followers().await;
         let store = self.node.state.store.clone();
@@ -137,7 +135,6 @@ impl Handle {
 
     /// Defragments the store. Only the caller waits: other requests continue.
     pub async fn defragment(&self, caller: &Caller) -> Result<()> {
-        self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
         let node = self.node.clone();
         self.node

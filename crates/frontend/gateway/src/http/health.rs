@@ -60,11 +60,15 @@ async fn read(shared: &Shared, serializable: bool) -> Result<(), String> {
         key: Bytes::from_static(&[0]),
         limit: 1,
         keys_only: true,
-        serializable,
+        serializable: true,
         ..Default::default()
     };
     let caller = shared.node.root();
     let result = async {
+        // Unlike a client's linearizable range, this works on a learner too.
+        if !serializable {
+            shared.node.read_barrier().await?;
+        }
         shared.node.range(request, &caller).await?;
         match serializable {
             true => Ok(()),
