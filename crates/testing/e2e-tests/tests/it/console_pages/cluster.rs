@@ -153,6 +153,10 @@ async fn load_ranks_leases_logins_and_keys_without_a_slash() {
         client.user_add(name, "lovelace", None).await.unwrap();
     }
     client.user_grant_role("root", "root").await.unwrap();
+    client.role_add("own").await.unwrap();
+    let own = etcd_client::Permission::read("own/").with_prefix();
+    client.role_grant_permission("own", own).await.unwrap();
+    client.user_grant_role("ada", "own").await.unwrap();
     client.auth_enable().await.unwrap();
     let login = etcd_client::ConnectOptions::new().with_user("ada", "lovelace");
     let mut ada = Client::connect(cluster.endpoints(), Some(login)).await.unwrap();
