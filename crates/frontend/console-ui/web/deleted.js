@@ -7,6 +7,7 @@ import { h } from './dom.js';
 import { count, plural } from './format.js';
 import { pager } from './pager.js';
 import { resource } from './resource.js';
+import { undelete } from './rollback.js';
 import { settings } from './settings.js';
 import { button, bytesText, empty, loaded, table } from './ui.js';
 
@@ -26,9 +27,9 @@ const AUTHORS_MAX = 1000;
 /**
  * Returns the list of deletions under a prefix.
  * @param {string} prefix
- * @param {(prefix: string, revision: string) => void} restore
+ * @param {(change: import('./confirm.js').Change) => void} show Opens a dialog.
  */
-export function deletedList(prefix, restore) {
+export function deletedList(prefix, show) {
   /** @type {KeyEvent[]} */
   const events = [];
   let cursor = '';
@@ -66,7 +67,7 @@ export function deletedList(prefix, restore) {
     { title: 'By', cell: ({ author }) => [authorView(author), author?.time_ms && `, ${approximateTime(author)}`] },
     {
       title: 'Undo',
-      cell: ({ name, revision }) => button('Roll back…', () => restore(btoa(name), revision), {}),
+      cell: ({ name, keys, revision }) => button('Roll back…', () => show(undelete(revision, btoa(name), new Set(keys.map(btoa)))), {}),
     },
   ];
 

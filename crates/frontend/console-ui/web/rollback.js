@@ -19,6 +19,8 @@ const DIFF_BYTES_MAX = 20_000;
 const SEARCH_MAX = 1000;
 /** Number of characters of a list of revisions that is shown. */
 const LIST_MAX = 200;
+/** Number of keys that the warning about other keys names. */
+const OTHERS_MAX = 3;
 /** Number of prefixes that are offered for one key. */
 const LEVELS_MAX = 4;
 const OTHER_SOURCES = 'An export, a snapshot or a backup may still have the keys. See docs/undo.md#after-a-compaction';
@@ -30,7 +32,7 @@ const OTHER_SOURCES = 'An export, a snapshot or a backup may still have the keys
  * @typedef {{ key: string, revision: string, kind: string, value?: string, detail?: unknown }} Change
  * @typedef {{ writes?: { key: string, value?: string, mod_revision?: string, before?: string }[], atomic?: boolean,
  *   unchanged?: string, leased?: string, leased_keys?: string[], changed_again?: string, changed_again_keys?: string[],
- *   notes?: string[], message?: string }} Plan
+ *   notes?: unknown[], message?: string }} Plan
  */
 
 /**
@@ -47,16 +49,20 @@ export function prefixesOf(open, key) {
 }
 
 /**
- * Returns the change that undoes one change, and keeps all later ones.
- * @param {string | null} revisions Any revision of it, or a list as for `--change`. `null` is the last change of the prefix.
+ * Returns the change that undoes all of one change, and keeps all later ones.
+ * @param {string} change Any revision of it, or a list as for `--change`.
  * @param {string[]} prefixes Where to undo it, if the user cannot read all of it.
+ * @param {(key: string) => boolean} [isShown] Whether the page shows a key. The preview warns of the others.
  */
-export function undo(revisions, prefixes) {
+export function undo(change, prefixes, isShown = (key) => prefixes.some((prefix) => atob(key).startsWith(atob(prefix)))) {
+  const note = `This undoes ${changeName(change)}, and keeps later changes.`;
   return planned('Undo this change?', prefixes, 'Roll back', async (signal) => {
-    const change = revisions ?? (await lastChange(prefixes[0], signal));
-    const note = `This undoes only the change at revision ${change.slice(0, LIST_MAX)}, and keeps later changes.`;
     try {
-      return withNote(await plan({ change }, signal), note);
+      const found = withNote(await plan({ change }, signal), note);
+      const others = (found.writes ?? []).map(({ key }) => key).filter((key) => !isShown(key));
+      const names = keyNames(others.slice(0, OTHERS_MAX), others.length);
+      const warning = `The change also has ${plural(others.length, 'other key')}, which will be rolled back too: ${names}`;
+      return withNote(found, others.length > 0 && h('div', { class: 'notice warning key' }, warning));
     } catch (failure) {
       if (failure.code !== Code.permissionDenied || !prefixes.some(Boolean)) throw failure;
     }
@@ -64,6 +70,38 @@ export function undo(revisions, prefixes) {
     const limit = `You may not have access to all of its keys, so only those under ${prefixNames(prefixes)} are included.`;
     return withNote(parts.reduce(join), `${note} ${limit}`);
   });
+}
+
+/**
+ * Returns the change that undoes the last change of a prefix, only there.
+ * @param {string} prefix
+ */
+export function undoLast(prefix) {
+  return planned('Undo this change?', [prefix], 'Roll back', async (signal) => {
+    const change = await lastChange(prefix, signal);
+    const note = `This undoes ${changeName(change)}, only under ${prefixNames([prefix])}, and keeps later changes.`;
+    return withNote(await plan({ change, prefix }, signal), note);
+  });
+}
+
+/**
+ * Returns the change that brings back deleted keys, and leaves the other keys of their change alone.
+ * @param {string} change Any revision of it.
+ * @param {string} prefix Of all the keys.
+ * @param {Set<string>} keys
+ */
+export function undelete(change, prefix, keys) {
+  return planned('Bring back these keys?', [prefix], 'Roll back', async (signal) => {
+    const { writes = [], changed_again_keys: again = [], ...rest } = await plan({ change, prefix }, signal);
+    const kept = again.filter((key) => keys.has(key));
+    const own = writes.filter(({ key }) => keys.has(key));
+    return { ...rest, writes: own, leased: '0', changed_again: String(kept.length), changed_again_keys: kept };
+  });
+}
+
+/** @param {string} change */
+function changeName(change) {
+  return `the change that includes ${/\D/.test(change) ? 'revisions' : 'revision'} ${change.slice(0, LIST_MAX)}`;
 }
 
 /**
@@ -148,7 +186,7 @@ function plan(request, signal) {
   });
 }
 
-/** @type {(found: Plan, note: string) => Plan} */
+/** @type {(found: Plan, note: unknown) => Plan} */
 const withNote = (found, note) => ({ ...found, notes: [note, ...(found.notes ?? [])] });
 
 /**

@@ -19,10 +19,11 @@ import { button, bytesText } from './ui.js';
  */
 export function versionActions(version, value, current, onChanged) {
   const isRestorable = session.state.isEditing && value !== undefined && (!current || (current.value ?? '') !== value);
+  const undoing = () => undo(version.mod_revision, [version.key], (key) => key === version.key);
   return h(
     'div',
     { class: 'actions' },
-    button('Undo only this change…', () => confirmChange(undo(version.mod_revision, [version.key]), onChanged), {}),
+    button('Undo only this change…', () => confirmChange(undoing(), onChanged), {}),
     isRestorable && button('Restore this version', () => confirmChange(restoration(version, value, current), onChanged), {}),
   );
 }

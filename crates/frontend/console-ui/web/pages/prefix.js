@@ -9,7 +9,7 @@ import * as edit from '../edit.js';
 import { bytes, count, plural } from '../format.js';
 import { importing } from '../import.js';
 import { jsonError } from '../jsoncheck.js';
-import { deletion, prefixesOf, rollback, undo } from '../rollback.js';
+import { deletion, prefixesOf, rollback, undo, undoLast } from '../rollback.js';
 import * as session from '../session.js';
 import { spaceList } from '../space.js';
 import { exportKeys } from '../transfer.js';
@@ -77,7 +77,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   }
 
   function deletedTab() {
-    deleted ??= deletedList(prefix, (name, revision) => show(undo(revision, [name])));
+    deleted ??= deletedList(prefix, show);
     return deleted.view();
   }
 
@@ -170,7 +170,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
         'div',
         { class: 'actions' },
         button('Export', () => exportKeys(prefix)),
-        prefix && button('Undo last change…', () => show(undo(null, [prefix]))),
+        prefix && button('Undo last change…', () => show(undoLast(prefix))),
         session.state.isEditing && [
           button('New key', () => show(newKey(prefix))),
           h(

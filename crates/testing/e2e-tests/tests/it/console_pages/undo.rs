@@ -1,7 +1,7 @@
 //! The undo of one change, and the limits of bulk changes.
 
 use super::*;
-use etcd_client::{DeleteOptions, GetOptions};
+use etcd_client::{DeleteOptions, GetOptions, Txn, TxnOp};
 
 async fn count(client: &mut Client, prefix: &str) -> i64 {
     let options = GetOptions::new().with_prefix().with_count_only();
@@ -165,5 +165,45 @@ async fn a_comparison_shows_and_undoes_its_own_revisions() {
     assert_eq!(value(&mut client, "app/again").await, "old");
     assert_eq!(value(&mut client, "app/later").await, "stays");
     assert_eq!(count(&mut client, "app/").await, 2);
+    assert_eq!(tab.errors, Vec::<String>::new());
+}
+
+/// Fault: an undo silently changes keys other than those of the row or the prefix that was clicked.
+#[needs(chromium)]
+#[tokio::test(flavor = "multi_thread")]
+async fn an_undo_reaches_no_further_than_it_says() {
+    let browser = Browser::start().expect("Chromium is installed");
+    let cluster = Cluster::start(1).await;
+    let mut client = cluster.client().await;
+    for key in ["x/a", "z/a", "z/b", "z/d"] {
+        client.put(key, "old", None).await.unwrap();
+    }
+    let writes = [
+        TxnOp::put("x/a", "new", None),
+        TxnOp::put("z/a", "new", None),
+        TxnOp::delete("z/b", None),
+        TxnOp::put("z/c", "new", None),
+        TxnOp::delete("z/d", None),
+    ];
+    client.txn(Txn::new().and_then(writes)).await.unwrap();
+    let mut tab = browser.tab().await;
+    tab.open(&address(&cluster.members[0], "keys/x/*")).await;
+    tab.click("header label", "Editing").await;
+
+    tab.click(".change .revision", "6").await;
+    tab.click("button", "Undo only this change…").await;
+    tab.wait_for_text("The change also has 4 other keys").await;
+    close(&mut tab, "Cancel").await;
+
+    tab.click("button", "Undo last change…").await;
+    confirm(&mut tab, "Roll back 1 key").await;
+    assert_eq!(value(&mut client, "x/a").await, "old");
+
+    tab.click("a", "Recently deleted").await;
+    tab.click("td button", "Roll back…").await;
+    confirm(&mut tab, "Roll back 2 keys").await;
+    for (key, expected) in [("z/a", "new"), ("z/b", "old"), ("z/c", "new"), ("z/d", "old")] {
+        assert_eq!(value(&mut client, key).await, expected, "{key}");
+    }
     assert_eq!(tab.errors, Vec::<String>::new());
 }
