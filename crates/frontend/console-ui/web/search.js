@@ -4,8 +4,8 @@ import { ageView } from './age.js';
 import * as api from './api.js';
 import { h, redraw } from './dom.js';
 import { count, plural } from './format.js';
-import { encode, fromBase64, toAddress, toBase64 } from './bytes.js';
-import { button, bytesText, empty, failureView } from './ui.js';
+import { encode, fromBase64, plain, toAddress, toBase64, visibleParts } from './bytes.js';
+import { button, bytesText, empty, failureView, partsText } from './ui.js';
 
 const LIMIT = 100;
 const KEY_BYTES_MAX = 300;
@@ -122,8 +122,26 @@ function marked(key, occurrence) {
   if (occurrence.found?.includes('\ufffd')) return bytesText(key);
   const start = Number(occurrence.offset ?? 0);
   const end = start + fromBase64(encode(occurrence.found)).length;
-  const part = (from, to) => to > from && bytesText(toBase64(bytes.subarray(from, to)));
-  return [part(0, start), h('mark', {}, part(start, end)), part(end, bytes.length)];
+  // Whether a space is escaped depends on its neighbours, so the key is escaped as a whole. Its length is the same either way.
+  const [from, to] = [start, end].map((offset) => plain(toBase64(bytes.subarray(0, offset)), KEY_BYTES_MAX).length);
+  const parts = visibleParts(key);
+  return [slice(parts, 0, from), h('mark', {}, slice(parts, from, to)), slice(parts, to, Infinity)];
+}
+
+/**
+ * Returns the characters of an escaped text between two positions.
+ * @param {[string, boolean][]} parts
+ * @param {number} from
+ * @param {number} to
+ */
+function slice(parts, from, to) {
+  let end = 0;
+  const cut = parts.map(([text, isEscaped]) => {
+    const start = end;
+    end += text.length;
+    return [text.substring(from - start, to - start), isEscaped];
+  });
+  return partsText(cut.filter(([text]) => text));
 }
 
 function excerpt({ before = '', found = '', after = '' }) {

@@ -35,6 +35,11 @@ export function icon(name) {
 export function bytesText(base64, lengthMax) {
   const parts = visibleParts(base64, lengthMax);
   if (parts.length === 0) return h('span', { class: 'muted' }, '(empty)');
+  return partsText(parts);
+}
+
+/** @param {[string, boolean][]} parts Texts, and whether they are escaped. */
+export function partsText(parts) {
   return parts.map(([text, isEscaped]) => (isEscaped ? h('span', { class: 'escaped' }, text) : text));
 }
 

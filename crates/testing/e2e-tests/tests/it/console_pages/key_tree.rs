@@ -134,3 +134,21 @@ async fn statements_about_keys_and_leases_are_true() {
     wait_for_all(&mut tab, ".service h2", &["web/"]).await;
     assert_eq!(tab.errors, Vec::<String>::new());
 }
+
+/// Fault: a space next to the highlighted text is escaped, as if it were at the end of the key.
+#[needs(chromium)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_highlight_does_not_change_a_key() {
+    let browser = Browser::start().expect("Chromium is installed");
+    let cluster = Cluster::start(1).await;
+    let mut client = cluster.client().await;
+    for key in ["sp/\t a b", "sp/a  b", "sp/a b "] {
+        client.put(key, "", None).await.unwrap();
+    }
+    let mut tab = browser.tab().await;
+    tab.open(&address(&cluster.members[0], "keys/")).await;
+    tab.fill("#search", "a").await;
+    tab.click("button", "Search").await;
+    wait_for_all(&mut tab, ".match", &[r"sp/\t a b", "sp/a␣␣b", "sp/a b␣"]).await;
+    wait_for_all(&mut tab, ".match mark", &["a", "a", "a"]).await;
+}
