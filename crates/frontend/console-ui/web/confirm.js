@@ -38,8 +38,9 @@ import { announce, button, dialog, failureView, field } from './ui.js';
  * @property {(signal: AbortSignal) => Promise<any>} [prepare] Loads the `plan` for `effect` and `run`.
  * @property {(refresh: () => void) => unknown} [controls] Fields that the plan depends on. `refresh` loads it again.
  * @property {(values: Values, plan: any) => Effect} effect Called for each redraw.
- * @property {(values: Values, plan: any, progress: (text: string) => void) => Promise<unknown[] | string | void>} run
- *   Throws if the change was not made. Returns a short message, or lines that stay until the dialog is closed.
+ * @property {(values: Values, plan: any, progress: (text: string) => void, stop: AbortSignal) =>
+ *   Promise<unknown[] | string | void>} run Throws if the change was not made. Returns a short message, or lines that stay
+ *   until the dialog is closed. Once it reports progress, the user can ask it to `stop`.
  */
 
 /** @type {{ view: () => unknown, isUnsaved: () => boolean, close: () => void, reload: () => void } | null} */
@@ -79,6 +80,7 @@ export function confirmChange(change, reload = shown?.reload ?? redraw) {
   // A preview changes nothing, so it also opens while editing is off.
   let offersEditing = false;
   let progress = '';
+  let stop = new AbortController();
   let isDone = false;
 
   const isUnsaved = () => !isDone && fields.some((item) => !item.options && values[item.name] !== initialValue(item));
@@ -96,10 +98,12 @@ export function confirmChange(change, reload = shown?.reload ?? redraw) {
 
   async function attempt() {
     progress = '';
-    const result = await change.run(values, plan?.data, (text) => {
+    stop = new AbortController();
+    const report = (/** @type {string} */ text) => {
       progress = text;
       redraw();
-    });
+    };
+    const result = await change.run(values, plan?.data, report, stop.signal);
     isDone = true;
     if (Array.isArray(result)) {
       runner.show(() => paragraphs(result));
@@ -134,6 +138,16 @@ export function confirmChange(change, reload = shown?.reload ?? redraw) {
     ];
   }
 
+  function progressView() {
+    const { aborted } = stop.signal;
+    const onclick = () => {
+      stop.abort();
+      redraw();
+    };
+    const control = button(aborted ? 'Stopping…' : 'Stop', onclick, { disabled: aborted });
+    return h('div', { class: 'notice good progress' }, h('span', { role: 'status' }, progress), control);
+  }
+
   function view() {
     const now = isDone ? null : effect();
     const body = h(
@@ -154,7 +168,7 @@ export function confirmChange(change, reload = shown?.reload ?? redraw) {
         'form',
         { class: 'dialog-form', onsubmit: submit },
         body,
-        runner.isRunning && progress && h('p', { class: 'notice good', role: 'status' }, progress),
+        runner.isRunning && progress && progressView(),
         runner.view(),
         h('fieldset', { class: 'actions', disabled: runner.isRunning }, buttons(now), leave),
       ),

@@ -42,10 +42,11 @@ export async function remove(key, revision) {
  * Carries out many writes as one change, in several transactions. Leaves out keys that do not have their revision any more.
  * A failure has the number of `keys` in its transaction.
  * @param {Write[]} writes
- * @param {(done: number, skipped: number) => void} progress Called after each transaction.
+ * @param {(done: number, skipped: number) => void} progress Called at the start, and after each transaction.
  * @param {string[]} revisions Receives the revision of each transaction.
+ * @param {AbortSignal} stop Prevents further transactions. The running one is not aborted, so that its outcome is known.
  */
-export async function changeAll(writes, progress, revisions) {
+export async function changeAll(writes, progress, revisions, stop) {
   let [done, skipped, limit] = [0, 0, BATCH];
   /** @param {Write[]} batch */
   async function send(batch) {
@@ -79,12 +80,13 @@ export async function changeAll(writes, progress, revisions) {
   }
   /** @type {(all: Write[]) => Promise<void>} */
   const sendAll = async (all) => {
-    for (let start = 0; start < all.length; ) {
+    for (let start = 0; start < all.length && !stop.aborted; ) {
       const batch = firstBatch(all.slice(start, start + limit));
       start += batch.length;
       await send(batch);
     }
   };
+  progress(done, skipped);
   await sendAll(writes);
 }
 

@@ -232,9 +232,10 @@ export function undoable(isAtomic) {
     /**
      * @param {Change[]} changes
      * @param {(done: number, skipped: number) => void} progress
+     * @param {AbortSignal} stop
      */
-    async apply(changes, progress) {
-      if (!isAtomic()) return changeAll(changes, progress, revisions);
+    async apply(changes, progress, stop) {
+      if (!isAtomic()) return changeAll(changes, progress, revisions, stop);
       const revision = await changeAtomically(changes);
       if (!revision) throw new Error('another client changed one of these keys after the preview, so nothing was changed');
       revisions.push(revision);

@@ -80,13 +80,14 @@ export function preview({ action, notes, apply, afterwards, ...rest }) {
       lines: [h('strong', {}, summary(changes) || 'There is nothing to change'), ...(notes?.(changes) ?? []), ...list(changes)],
       action: changes.length > 0 ? action(changes) : null,
     }),
-    async run(_, changes, progress) {
+    async run(_, changes, progress, stop) {
       let result = { done: 0, skipped: 0 };
+      const report = (done, skipped) => {
+        result = { done, skipped };
+        progress(`${count(done)} of ${count(changes.length)} done…`);
+      };
       try {
-        await apply(changes, (done, skipped) => {
-          result = { done, skipped };
-          progress(`${count(done)} of ${count(changes.length)} done…`);
-        });
+        await apply(changes, report, stop);
       } catch (failure) {
         result.failure = failure;
       }
@@ -134,11 +135,11 @@ function outcome(changes, { done, skipped, failure }, afterwards) {
   const rest = changes.length - made - unknown - skipped;
   return h(
     'div',
-    { class: `notice ${failure ? 'critical' : 'good'}`, role: 'status' },
-    failure && h('p', { class: 'notice-title' }, `Stopped: ${failure.message}.`),
+    { class: `notice ${failure ? 'critical' : rest > 0 ? 'warning' : 'good'}`, role: 'status' },
+    (failure || rest > 0) && h('p', { class: 'notice-title' }, failure ? `Stopped: ${failure.message}.` : 'Stopped at your request.'),
     h('p', {}, `Done: ${plural(made, 'key')}.`),
     unknown > 0 && h('p', {}, `The outcome is unknown for ${plural(unknown, 'key')}. A new preview shows what is left.`),
-    failure && rest > 0 && h('p', {}, `Not done: ${plural(rest, 'key')}.`),
+    rest > 0 && h('p', {}, `Not done: ${plural(rest, 'key')}.`),
     skipped > 0 && h('p', {}, `Skipped because of changes since the preview: ${plural(skipped, 'key')}.`),
     made + unknown > 0 && afterwards && h('p', {}, afterwards(changes)),
   );

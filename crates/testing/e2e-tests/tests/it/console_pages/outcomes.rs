@@ -172,6 +172,39 @@ async fn a_running_change_stays_in_view() {
     assert_eq!(tab.errors, Vec::<String>::new());
 }
 
+/// Fault: a running change of many keys can't be stopped, or its finished part can't be undone.
+#[needs(chromium)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_running_change_stops_after_its_transaction() {
+    let browser = Browser::start().expect("Chromium is installed");
+    let cluster = Cluster::start(1).await;
+    let mut client = cluster.client().await;
+    for batch in 0..3 {
+        let puts = (0..100).map(|i| TxnOp::put(format!("many/{batch}{i:02}"), "", None));
+        client
+            .txn(Txn::new().and_then(puts.collect::<Vec<_>>()))
+            .await
+            .unwrap();
+    }
+    let mut tab = open_editing(&browser, &cluster, "keys/many/*").await;
+    tab.eval(SLOW_WRITES).await.unwrap();
+    tab.click("button", "Delete all…").await;
+    tab.click("dialog button", "Delete 300 keys").await;
+    tab.click("dialog button", "Stop").await;
+    tab.press("Escape", "").await;
+    tab.wait_for_text("Stopping…").await;
+    tab.eval("proceed()").await.unwrap();
+    wait_for_match(&mut tab, ".outcome", "Done: 100 keys. Not done: 200 keys.").await;
+    assert!(value(&mut client, "many/099").await.is_none());
+    assert!(value(&mut client, "many/100").await.is_some());
+
+    tab.click("dialog button", "Undo now…").await;
+    tab.click("dialog button", "Roll back 100 keys").await;
+    wait_for_match(&mut tab, ".outcome", "^Done: 100 keys").await;
+    assert!(value(&mut client, "many/099").await.is_some());
+    assert_eq!(tab.errors, Vec::<String>::new());
+}
+
 /// Fault: "Remove this waiter?" stops the holder, a dialog promises a successor that is blocked, or outlasts its page.
 #[needs(chromium)]
 #[tokio::test(flavor = "multi_thread")]
