@@ -63,10 +63,15 @@ export function ownerView({ user, certificate, address, library } = {}) {
   );
 }
 
+/** @param {string} message Of a change. */
+export function messageText(message) {
+  return h('span', { class: 'key' }, bytesText(encode(message), 512));
+}
+
 /** @param {Author} [author] */
 export function authorView({ kind, user, message } = {}) {
   const text = { WRITE: 'anonymous', LEASE_ENDED: 'lease expired or revoked' }[kind] ?? 'unknown user';
-  const said = message && h('span', { class: 'author-message key' }, ': ', bytesText(encode(message), 512));
+  const said = message && [': ', messageText(message)];
   return user ? h('span', { class: 'author' }, h('b', {}, clientText(user)), said) : h('span', { class: 'author muted' }, text, said);
 }
 

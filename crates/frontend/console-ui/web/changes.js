@@ -3,7 +3,7 @@
 
 import { ageView } from './age.js';
 import * as api from './api.js';
-import { approximateTime, authorView, loadAuthors } from './attribution.js';
+import { approximateTime, authorView, loadAuthors, messageText } from './attribution.js';
 import { decode } from './bytes.js';
 import { h, redraw } from './dom.js';
 import { count } from './format.js';
@@ -117,6 +117,8 @@ export function changeList(path, request, { showsKeys, compared, actions, nothin
     const author = authors.get(change);
     const when = author?.time_ms ? author : times.get(kv.mod_revision);
     const kind = type === 'DELETE' ? 'deleted' : isCreation(change) ? 'created' : 'changed';
+    const previous = authors.get(changes[i - 1]);
+    const isContinued = previous?.message === author?.message && previous?.change === author?.change;
     return h(
       'li',
       { key: `${kv.mod_revision}/${kv.key}/${i}`, class: 'change' },
@@ -128,9 +130,10 @@ export function changeList(path, request, { showsKeys, compared, actions, nothin
         showsKeys
           ? h('span', { class: 'change-key' }, bytesText(kv.key, 300))
           : kv.version && h('span', { class: 'muted' }, `version ${count(kv.version)}`),
-        author && authorView(author),
+        author && authorView({ ...author, message: '' }),
         when && h('span', { class: 'muted change-time' }, approximateTime(when)),
       ),
+      author?.message && (values || !isContinued) && h('p', { class: 'change-message muted' }, messageText(author.message)),
       values &&
         h(
           'div',
