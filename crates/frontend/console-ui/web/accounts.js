@@ -77,11 +77,13 @@ export function enableAuth(users) {
     effect: () => ({
       lines: [
         'From then on, every client without a user fails, and loses its leases. Add the users of your applications first.',
+        root && !hasRole && 'The user root gets the role root.',
         root?.hasNoPassword && 'root has no password, so you will need its client certificate to manage the cluster.',
       ],
-      refusal: hasRole ? undefined : 'Add a user named root, and grant it the role root first.',
+      refusal: root ? undefined : 'Add a user named root first.',
     }),
     async run() {
+      if (!hasRole) await write('user/grant', { user: 'root', role: 'root' });
       await write('enable', {});
       cluster.refresh();
     },
