@@ -83,7 +83,8 @@ export function confirmChange(change, reload = shown?.reload ?? redraw) {
   let stop = new AbortController();
   let isDone = false;
 
-  const isUnsaved = () => !isDone && fields.some((item) => !item.options && values[item.name] !== initialValue(item));
+  const isTyped = () => fields.some((item) => !item.options && values[item.name] !== initialValue(item));
+  const isUnsaved = () => !isDone && isTyped() && effect()?.action !== null;
   const effect = () => (plan && (plan.isLoading || plan.failure) ? null : change.effect(values, plan?.data));
 
   function close() {

@@ -9,6 +9,7 @@ import { nameRefusal, shellWord, splitUrls, startFlags, urlsRefusal } from './jo
 import { consoleOf, manualLink } from './outage.js';
 import { mayGrow, mayHaveQuorum, quorumText } from './quorum.js';
 import { resource } from './resource.js';
+import * as session from './session.js';
 import { badge, button, table } from './ui.js';
 
 /** @typedef {import('./quorum.js').Member & { id: string, client_urls?: string[] }} Member */
@@ -24,6 +25,10 @@ const REMEDIES = {
   'etcdserver: given member URLs are invalid': 'a peer URL is invalid. Write it like https://10.0.0.4:2380',
   'etcdserver: not leader': 'the member that got the request is not the leader',
 };
+
+/** @type {Map<string, string>} The names typed for new members, by ID. The cluster learns a name only at the start. */
+const typedNames = new Map();
+session.whenEnded(() => typedNames.clear());
 
 /** `data.restricted` is whether the user lacks the root role. This query shows that without a quorum, and is never denied. */
 export const rights = resource((/** @type {AbortSignal} */ signal) => api.read('console/load', { local: true, limit: 1 }, signal));
@@ -158,6 +163,7 @@ function add() {
         sent = splitUrls(urls);
         /** @type {{ member: Listed, members: Listed[] }} */
         const { member, members } = await send('cluster/member/add', { peerURLs: sent, isLearner: role === 'learner' });
+        typedNames.set(member.ID, name.trim());
         const listed = members.map((item) => ({ id: item.ID, name: item.name, peer_urls: item.peerURLs }));
         return [`Member ${hex(member.ID)} was added.`, ...startFlags(name.trim(), member.ID, listed)];
       },
@@ -179,7 +185,7 @@ function showFlags({ id }) {
   confirmChange({
     title: `Start member ${hex(id)}`,
     done: 'started',
-    fields: [{ name: 'name', label: 'Name', initial: hex(id) }],
+    fields: [{ name: 'name', label: 'Name', initial: typedNames.get(id) ?? hex(id) }],
     effect({ name }) {
       const refusal = name ? nameRefusal(name, cluster.members()) : 'Enter the name that it will have.';
       return { lines: refusal ? [] : startFlags(name.trim(), id, cluster.members()), refusal, action: null };
