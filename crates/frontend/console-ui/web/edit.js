@@ -10,6 +10,15 @@ const BATCH_BYTES_MAX = 512 * 1024;
 
 /** @typedef {{ key: string, revision: string, value?: string }} Write Without a value, the key is deleted. */
 
+/** @param {object} request */
+function transact(request) {
+  return api.write('kv/txn', request, undefined).catch((failure) => {
+    // The condition counts as a read, which surprises a user who may only write.
+    if (failure.isDenied) failure.message += '. The console needs both read and write permission';
+    throw failure;
+  });
+}
+
 function unchanged(key, revision) {
   // A key that does not exist has the revision 0.
   return { key, target: 'MOD', result: 'EQUAL', mod_revision: String(revision ?? 0) };
@@ -22,7 +31,7 @@ function unchanged(key, revision) {
 export async function put(key, value, revision) {
   const isNew = Number(revision ?? 0) === 0;
   const request = { key, value, ignore_lease: isNew ? undefined : true };
-  const response = await api.write('kv/txn', {
+  const response = await transact({
     compare: [unchanged(key, revision)],
     success: [{ request_put: request }],
   });
@@ -31,7 +40,7 @@ export async function put(key, value, revision) {
 
 /** Deletes a key, if it still has the revision. Returns whether it did. */
 export async function remove(key, revision) {
-  const response = await api.write('kv/txn', {
+  const response = await transact({
     compare: [unchanged(key, revision)],
     success: [{ request_delete_range: { key } }],
   });
@@ -57,7 +66,7 @@ export async function changeAll(writes, progress, revisions, stop) {
     };
     let response;
     try {
-      response = await api.write('kv/txn', request, undefined);
+      response = await transact(request);
     } catch (failure) {
       // Too many operations, or too many bytes.
       if (failure.code !== Code.invalidArgument || batch.length === 1) throw Object.assign(failure, { keys: batch.length });
@@ -97,7 +106,7 @@ export async function changeAll(writes, progress, revisions, stop) {
  */
 export async function changeAtomically(writes) {
   const compare = writes.map(({ key, revision }) => unchanged(key, revision));
-  const response = await api.write('kv/txn', { compare, success: writes.map(operation) }, undefined).catch((failure) => {
+  const response = await transact({ compare, success: writes.map(operation) }).catch((failure) => {
     throw Object.assign(failure, { keys: writes.length });
   });
   return response.succeeded ? response.header.revision : null;

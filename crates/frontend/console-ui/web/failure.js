@@ -84,7 +84,9 @@ export function explain(failure) {
     return { title: 'This needs a quorum', text, detail };
   }
   if (failure.code === Code.permissionDenied) {
-    const text = 'None of your roles permits this. The Access page shows your permissions, and root can grant more.';
+    const text =
+      'None of your roles permits this. To show or change a key, the console needs read permission. The Access page ' +
+      'shows your permissions, and root can grant more.';
     return { title: 'You do not have permission', text, detail };
   }
   if (/CommonName of client/.test(detail)) {

@@ -100,12 +100,12 @@ function treeView() {
   if (!top.isLoaded) return h('p', { class: 'loading', role: 'status' }, 'Loading…');
   if (top.children.length === 0 && !top.cursor) {
     return top.isRestricted
-      ? empty('No keys that you can read', 'The Access page shows your permissions.')
+      ? empty('No keys that you can read', 'The console needs read permission, even to write a key. The Access page shows yours.')
       : empty(
           'No keys yet',
           'Create one with ',
           h('code', {}, 'quoratectl put greeting hello'),
-          ', or turn on editing.',
+          session.state.isEditing ? ', or with New key.' : ', or turn on editing.',
         );
   }
   return [

@@ -63,7 +63,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   }
 
   function rollbackButtons({ event: { kv } }) {
-    const choice = (chosen) => button(`${plain(chosen, 60)}…`, () => show(rollback(chosen, BigInt(kv.mod_revision) - 1n)));
+    const choice = (chosen) => button(plain(chosen, 60).replace(/…?$/, '…'), () => show(rollback(chosen, BigInt(kv.mod_revision) - 1n)));
     const choices = prefixesOf(prefix, kv.key).map(choice);
     return [
       h('div', { class: 'actions' }, button('Undo only this change…', () => show(undo(kv.mod_revision, [prefix])))),
