@@ -7,9 +7,13 @@ import * as session from './session.js';
 
 const TIMEOUT_MS = 10_000;
 const PREVIEW_TIMEOUT_MS = 60_000;
+/** Short, because there is no answer without a quorum, and the overview must appear then too. */
+const AUTH_STATUS_TIMEOUT_MS = 1000;
 
 /** `null` until the first overview of a login. */
 let isLocal = null;
+/** @type {Promise<void> | undefined} */
+let authCheck;
 
 /**
  * Selects whether the console's queries return the state of this member without asking the others. It may be outdated,
@@ -111,7 +115,14 @@ export async function once(path, body, signal) {
   }
 }
 
+/** Opens the login form if it is needed. Finding that out from rejected requests would put warnings into the events. */
+async function checkAuth() {
+  const { enabled } = await once('auth/status', {}, AbortSignal.timeout(AUTH_STATUS_TIMEOUT_MS)).catch(() => ({}));
+  if (enabled) session.end(new Failure(Code.unauthenticated, 'you have not logged in'));
+}
+
 async function send(path, body, signal) {
+  if (!session.isFixed && path !== 'auth/status') await (authCheck ??= checkAuth());
   const headers = { 'Content-Type': 'application/json' };
   const { token, rejection } = session.state;
   const isLogin = path === 'auth/authenticate';

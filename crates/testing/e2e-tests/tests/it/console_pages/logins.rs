@@ -163,6 +163,24 @@ async fn one_login_is_enough() {
     tab.wait_for_text("This needs a quorum").await;
 }
 
+/// Fault: opening the console before the login puts warnings about rejected calls into the events.
+#[needs(chromium)]
+#[tokio::test(flavor = "multi_thread")]
+async fn the_login_form_needs_no_rejected_call() {
+    let browser = Browser::start().expect("Chromium is installed");
+    let cluster = start(1).await;
+    run(&cluster, "auth enable");
+    let mut tab = browser.tab().await;
+    for page in PAGES {
+        tab.open(&address(&cluster.members[0], page)).await;
+        tab.wait_for_text("Enter your username").await;
+    }
+    log_in_as(&mut tab, "root", "word").await;
+    tab.wait_for_text("Elected leader").await;
+    assert_gone(&mut tab, "Rejected a call").await;
+    assert_eq!(tab.errors, Vec::<String>::new());
+}
+
 /// Fault: the page offers a change of a user that can't work, or the member reports success for it.
 #[needs(chromium)]
 #[tokio::test(flavor = "multi_thread")]
