@@ -85,7 +85,8 @@ export function enableAuth(users) {
     async run() {
       if (!hasRole) await write('user/grant', { user: 'root', role: 'root' });
       await write('enable', {});
-      cluster.refresh();
+      if (session.isFixed) cluster.refresh();
+      else session.requireLogin();
     },
   };
 }

@@ -118,7 +118,7 @@ export async function once(path, body, signal) {
 /** Opens the login form if it is needed. Finding that out from rejected requests would put warnings into the events. */
 async function checkAuth() {
   const { enabled } = await once('auth/status', {}, AbortSignal.timeout(AUTH_STATUS_TIMEOUT_MS)).catch(() => ({}));
-  if (enabled) session.end(new Failure(Code.unauthenticated, 'you have not logged in'));
+  if (enabled) session.requireLogin();
 }
 
 async function send(path, body, signal) {

@@ -49,6 +49,11 @@ export function end(rejection) {
   redraw();
 }
 
+/** Opens the login form, because authentication is on. */
+export function requireLogin() {
+  end(new Failure(Code.unauthenticated, 'you have not logged in'));
+}
+
 export function logout() {
   Object.assign(state, { user: null, token: null });
   end(new Failure(Code.unauthenticated, 'you have logged out'));
