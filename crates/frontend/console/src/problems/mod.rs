@@ -290,7 +290,9 @@ fn alarms(overview: &OverviewResponse, health: &[MemberHealth], found: &mut Foun
                 });
                 let health = health.iter().max_by_key(|health| health.history_bytes);
                 let status = fullest.and_then(|member| member.status.as_ref());
-                let has_room = status.is_some_and(|status| space::has_room(status, health));
+                // The size of an etcd member's store is not known here.
+                let has_etcd = overview.members.iter().any(|member| member.runs_etcd);
+                let has_room = !has_etcd && status.is_some_and(|status| space::has_room(status, health));
                 let steps = if has_room {
                     "There is room again. Run `quoratectl alarm disarm`.".to_owned()
                 } else {
