@@ -30,7 +30,7 @@ export function nameRefusal(name, members) {
  */
 export function urlsRefusal(urls, members) {
   const invalid = urls.find((url) => !/^(https?:\/\/[^/]+:\d+|unixs?:\/\/.+)$/i.test(url));
-  if (invalid) return 'Write each peer URL with its scheme and port, and without a path, such as https://10.0.0.4:2380.';
+  if (invalid) return `Write each peer URL with its scheme and port, and without a path, like ${members[0].peer_urls?.[0]}.`;
   const owner = members.find((member) => member.peer_urls?.some((url) => urls.includes(url)));
   return owner && `Choose another peer URL: member ${owner.name || hex(owner.id)} has this one.`;
 }

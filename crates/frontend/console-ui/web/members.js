@@ -22,7 +22,7 @@ const REMEDIES = {
   'etcdserver: re-configuration failed due to not enough started members': 'first start or remove the members that have not started',
   'etcdserver: too many learner members in cluster': 'first promote or remove a learner, or raise max-learners on all members',
   'etcdserver: can only promote a learner member which is in sync with leader': 'the learner has not caught up yet. Try again when it has',
-  'etcdserver: given member URLs are invalid': 'a peer URL is invalid. Write it like https://10.0.0.4:2380',
+  'etcdserver: given member URLs are invalid': 'a peer URL is invalid. Write it with its scheme, host and port',
   'etcdserver: not leader': 'the member that got the request is not the leader',
 };
 
@@ -140,7 +140,7 @@ function add() {
       done: 'added',
       fields: [
         { name: 'name', label: 'Name' },
-        { name: 'urls', label: 'Peer URLs, separated by commas', placeholder: 'https://10.0.0.4:2380' },
+        { name: 'urls', label: 'Peer URLs with scheme and port, separated by commas' },
         {
           name: 'role',
           label: 'Role',

@@ -117,7 +117,12 @@ async fn one_edit_is_undone_and_no_lock_is_revived() {
     go(&mut tab, "app/a").await;
     tab.click("button", "History").await;
     tab.click(".change .revision", "3").await;
-    wait_for_all(&mut tab, ".change-body button", &["Undo only this change…"]).await;
+    wait_for_all(
+        &mut tab,
+        ".change-body button",
+        &["Whole value", "Undo only this change…"],
+    )
+    .await;
     tab.click("button", "Undo only this change…").await;
     confirm(&mut tab, "Roll back 1 key").await;
     assert_eq!(value(&mut client, "app/a").await, "good");
