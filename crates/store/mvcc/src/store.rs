@@ -38,6 +38,8 @@ pub(crate) struct Shared {
     pub waiters: Waiters,
     /// These two are locked before `state`.
     pub purger: Mutex<Purger>,
+    /// See [`Store::limit_obsolete_bytes`].
+    pub(crate) obsolete_bytes_max: AtomicU64,
     pub loader: Mutex<CacheLoader>,
     pub allows_newest_format: AtomicBool,
     pub revision_bytes_max: AtomicUsize,
@@ -86,6 +88,7 @@ impl Store {
             compaction_hash: AtomicBool::new(options.compaction_hash),
             waiters: Waiters::default(),
             purger: Mutex::default(),
+            obsolete_bytes_max: AtomicU64::new(u64::MAX),
             loader: Mutex::default(),
             allows_newest_format: AtomicBool::new(false),
             revision_bytes_max: AtomicUsize::new(usize::MAX),

@@ -16,6 +16,8 @@ use std::time::Duration;
 const NEAR_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval of other checks, and after an error.
 const INTERVAL: Duration = Duration::from_secs(10);
+/// Less compacted history than this is not worth a pass over all keys, however full the disk is.
+const OBSOLETE_BYTES_MIN: u64 = 16 << 20;
 /// Time after which a proposal counts as lost.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -52,9 +54,6 @@ impl CompactWhenFull {
         let node = self.node.clone();
         let (store, history) = (&node.state.store, &node.history);
         store.measure_live_size(&|| node.is_stopping())?;
-        // Measuring can take long, and no revision may appear older than it is.
-        let live = store.live_and_history_size().map_or(0, |(live, _)| live);
-        self.ages.note(store.view().revision(), live, node.clock.now());
         if now >= self.disk.1 {
             let free = history.free_bytes.get().and_then(|measure| measure());
             let own = node.store.backend().sizes()?.disk;
@@ -62,7 +61,17 @@ impl CompactWhenFull {
             if free.is_some_and(|free| free < own) {
                 node.hub.release_views();
             }
+            store.limit_obsolete_bytes(free.map_or(u64::MAX, |free| (free / 4).max(OBSOLETE_BYTES_MIN)));
         }
+        let live = store.live_and_history_size().map_or(0, |(live, _)| live);
+        // After a start, any history may be a recent deletion. The limit keeps repeated starts from filling the disk.
+        let undoable = match self.ages.is_empty() {
+            true => store.sizes().in_use.min(self.disk.0.unwrap_or(0) / 2),
+            false => 0,
+        };
+        // Measuring can take long, and no revision may appear older than it is.
+        self.ages
+            .note(store.view().revision(), live.max(undoable), node.clock.now());
         // Without compression, so that the checks are frequent before the next writes could fill the disk.
         let space = self.space(node.quota.bytes().unwrap_or(u64::MAX), live);
         history.size_max.store(space.size_max(), Ordering::Relaxed);
@@ -111,7 +120,7 @@ impl CompactWhenFull {
         };
         let space = self
             .space(quota, live)
-            .with_compression(live + history, node.store.backend().sizes()?.disk)
+            .with_compression(history, node.store.backend().sizes()?.disk)
             .for_compaction(node.state.alarms().no_space());
         let (Some(target), Ok(voter)) = (self.target(space, &view, history)?, node.as_voter()) else {
             return Ok(());

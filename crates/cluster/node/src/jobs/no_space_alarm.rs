@@ -5,7 +5,7 @@ use super::job::{Job, NEVER};
 use super::space_warning::advice;
 use crate::GuestBug;
 use crate::error::fault;
-use crate::space::history_limit::available_below;
+use crate::space::available_below;
 use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::pb::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};

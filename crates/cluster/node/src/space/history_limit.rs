@@ -7,7 +7,7 @@
 //! Only the live keys count against the quota, and the history may exceed it for a while: a recent deletion gets extra space,
 //! and a burst of writes can be faster than the compaction. Beyond that extra space, the writes wait (`space/purge.rs`).
 
-use super::CompactionBug;
+use super::{CompactionBug, available_below};
 use crate::Handle;
 use crate::state::shared::Shared;
 use model::{EventKind, MemberId, Revision};
@@ -30,11 +30,6 @@ const TOMBSTONE_BYTES: u64 = 64;
 /// Returns by how much the history may exceed the quota. Beyond it, the alarm protects the disk.
 fn overshoot(quota: u64) -> u64 {
     (quota / 2).max(512 << 20)
-}
-
-/// Returns the size in use up to which space counts as available. The gap to the quota keeps the alarm from flapping.
-pub(crate) fn available_below(quota: u64) -> u64 {
-    quota - quota / 10
 }
 
 impl Handle {
@@ -130,18 +125,25 @@ seeded_bugs::declare! {
     pub enum DiskBug {
         /// History is discarded although it takes almost no space.
         CompressionIgnored,
+        /// Live keys that compress well let a history that doesn't fill the disk.
+        HistoryCompressesLikeLiveKeys,
         /// A deletion lowers the limit, and so makes itself final.
         DeletionLowersLimit,
     }
 }
 
 impl Space {
-    /// Measures the disk in uncompressed bytes, like everything else, for a store that takes `stored` bytes for its `in_use`.
+    /// Measures the disk in uncompressed bytes, like everything else, for a store whose files take `stored` bytes. The history
+    /// may compress less well than the live keys, so it is taken to fill as much of these files as it can.
     #[seeded_bug(DiskBug::CompressionIgnored, return self)]
-    pub(crate) fn with_compression(self, in_use: u64, stored: u64) -> Space {
-        let ratio = (in_use as f64 / stored.max(1) as f64).max(1.0);
+    #[seeded_bug(DiskBug::HistoryCompressesLikeLiveKeys, history as f64 / of_history.max(1) as f64 => (history + self.live) as f64 / stored as f64)]
+    pub(crate) fn with_compression(self, history: u64, stored: u64) -> Space {
+        let of_history = history.min(stored);
+        let of_live = self.live.min(stored - of_history);
+        let ratio = (history as f64 / of_history.max(1) as f64).max(1.0);
+        let for_history = |disk: u64| (disk.saturating_sub(of_live) as f64 * ratio) as u64;
         Space {
-            disk: self.disk.map(|disk| (disk as f64 * ratio) as u64),
+            disk: self.disk.map(|disk| self.live.saturating_add(for_history(disk))),
             ..self
         }
     }
@@ -207,6 +209,10 @@ impl Ages {
         while let Some(old) = self.samples.pop_front_if(|sample| now >= sample.at + UNDO_TIME) {
             self.old = old.revision;
         }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.samples.is_empty()
     }
 
     pub(crate) fn recent_live(&self) -> u64 {
@@ -360,13 +366,28 @@ mod tests {
         })
     }
 
+    /// Live keys of 2,000 MiB take 100 of a disk's 500, and the history doesn't compress.
+    fn compressed_live_keys_lend_no_space() -> bool {
+        let space = Space {
+            quota: 100_000 << 20,
+            disk: Some(500 << 20),
+            live: 2000 << 20,
+            recent_live: 0,
+        };
+        [50, 200].into_iter().all(|history| {
+            let space = space.with_compression(history << 20, (100 + history) << 20);
+            space.size_max() - space.live == 100 << 20
+        })
+    }
+
     #[test]
     fn a_disk_limits_what_it_stores_and_keeps_a_recent_deletion() {
         assert!(disks_lose_history_only_for_real_space());
+        assert!(compressed_live_keys_lend_no_space());
     }
 
     seeded_bugs::test_detection!(seeded_bugs_are_found, DiskBug, || {
-        !disks_lose_history_only_for_real_space()
+        !(disks_lose_history_only_for_real_space() && compressed_live_keys_lend_no_space())
     });
 
     fn open() -> (Store, Writer) {

@@ -10,6 +10,11 @@ pub(crate) mod quotas;
 pub(crate) mod recovery;
 pub(crate) mod store_quota;
 
+/// Returns the size in use up to which space counts as available. The gap to the quota keeps the alarm from flapping.
+pub(crate) fn available_below(quota: u64) -> u64 {
+    quota - quota / 10
+}
+
 seeded_bugs::declare! {
     /// Bugs in quotas and in the recovery of a full store, which the model in `quotas/simulation.rs` must find.
     pub enum SpaceBug {

@@ -6,7 +6,7 @@
 //! anyway.
 
 use super::SpaceBug;
-use super::history_limit::available_below;
+use super::available_below;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::{Request, Revision};
 use mvcc::{Read, Store};

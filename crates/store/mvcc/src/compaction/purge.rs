@@ -19,6 +19,7 @@ use crate::format::meta::{COMPACTION_PROGRESS_KEY, CompactionProgress};
 use crate::{MvccBug, Result, Store};
 use model::RevisionKey;
 use seeded_bugs::seeded_bug;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use storage::{Backend, ColumnFamily, KeyFilter};
 
@@ -101,6 +102,8 @@ impl Store {
             Stage::Idle => {
                 // One pass after a compaction is cheaper than several during it.
                 let threshold = progress.job.map_or(in_use / OBSOLETE_DIVISOR, |_| in_use);
+                purger.is_requested |=
+                    obsolete_bytes > self.shared.obsolete_bytes_max.load(Ordering::Relaxed);
                 if obsolete_bytes <= threshold && !purger.is_requested {
                     return Ok(PurgeProgress::Idle);
                 }
@@ -136,6 +139,11 @@ impl Store {
             is_requested: true,
             ..Purger::default()
         };
+    }
+
+    /// Has all obsolete records removed as soon as they exceed this size. The usual rule can leave more than a small disk has free.
+    pub fn limit_obsolete_bytes(&self, bytes: u64) {
+        self.shared.obsolete_bytes_max.store(bytes, Ordering::Relaxed);
     }
 
     /// Returns `None` if the backend was replaced.

@@ -87,3 +87,33 @@ fn a_purge_that_the_engine_skips_or_fails_is_repeated() {
         left
     );
 }
+
+/// Fault: next to many live keys, obsolete records stay until they have filled a small disk.
+#[test]
+fn obsolete_records_beyond_the_limit_are_removed_however_few_they_are() {
+    let backend = Arc::new(MemoryBackend::new().with_purges());
+    let (store, mut writer) = Store::open(backend.clone(), OPTIONS).unwrap();
+    store.allow_newest_format(true);
+    for number in 0..1050 {
+        let mut tx = writer.begin();
+        tx.put(bytes(&format!("{}", number % 1000)), bytes("value"), 0)
+            .unwrap();
+        tx.finish();
+        writer.commit().unwrap();
+    }
+    writer.compact(writer.revision()).unwrap();
+    writer.commit().unwrap();
+    while store.compaction_pending() {
+        store.compaction_step(100).unwrap();
+    }
+    backend.flush().unwrap();
+    let records = |limit| {
+        store.limit_obsolete_bytes(limit);
+        assert!((0..1000).any(|_| matches!(store.purge_step(), Ok(PurgeProgress::Idle))));
+        let snapshot = backend.snapshot().unwrap();
+        let mut records = snapshot.scan(ColumnFamily::Log, (Unbounded, Unbounded)).unwrap();
+        std::iter::from_fn(|| records.next().unwrap().map(drop)).count()
+    };
+    assert!(records(1 << 20) > 1040);
+    assert!(records(100) < 1010);
+}
