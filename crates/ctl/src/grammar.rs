@@ -64,17 +64,28 @@ pub(crate) fn check_values(
         Some((command.find_subcommand(name)?, matches))
     });
     let flags = Vec::from_iter(commands.flat_map(|(command, _)| command.get_arguments()));
-    let find = |word: &str| {
-        flags.iter().find(|flag| {
-            flag.get_long().is_some_and(|long| word == format!("--{long}"))
-                || flag.get_short().is_some_and(|short| word == format!("-{short}"))
-        })
+    let short = |letter: char| flags.iter().find(|flag| flag.get_short() == Some(letter));
+    // Of combined letters, only the last can take the next word.
+    let find = |word: &str| match word.strip_prefix("--") {
+        Some(long) => flags.iter().find(|flag| flag.get_long() == Some(long)),
+        None => {
+            let mut letters = word.strip_prefix('-')?.chars();
+            let last = short(letters.next_back()?);
+            let takes_no_value =
+                |letter| short(letter).is_some_and(|flag| !flag.is_allow_hyphen_values_set());
+            last.filter(|_| letters.all(takes_no_value))
+        }
+    };
+    // A misspelled flag would be swallowed too.
+    let is_flag = |name: &&str| {
+        let is_long = |long: &str| long.starts_with(|c: char| c.is_ascii_lowercase()) && !long.contains(' ');
+        name.strip_prefix("--").is_some_and(is_long) || *name == "-h" || find(name).is_some()
     };
     let mut words = args.iter().map(|word| word.to_string_lossy());
     while let Some(word) = words.next().filter(|word| word != "--") {
         if find(&word).is_some_and(|flag| flag.is_allow_hyphen_values_set())
             && let Some(value) = words.next()
-            && let Some(name) = value.split('=').next().filter(|name| find(name).is_some())
+            && let Some(name) = value.split('=').next().filter(is_flag)
         {
             return Err(Failure::settings(format!(
                 "flag needs an argument: {word}\nIt is followed by {name}, as with an unset variable. If that is its \

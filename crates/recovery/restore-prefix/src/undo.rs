@@ -48,6 +48,10 @@ pub enum ChangeError {
     )]
     Unrecorded(Revisions),
     #[error(
+        "the ends of {0} belong to different changes. To undo all revisions between them, join them with - instead"
+    )]
+    SeveralChanges(Revisions),
+    #[error(
         "this change may include keys that you cannot read. Name a prefix to undo only the keys under it"
     )]
     Restricted,
@@ -217,6 +221,9 @@ impl Extent {
                 return Err(ChangeError::Restricted);
             }
             let is_only_change = described.bounds().is_none();
+            if named.is_abridged() && !is_only_change && found.complete && extent.is_complete {
+                return Err(ChangeError::SeveralChanges(named.clone()));
+            }
             described.add(revision);
             for part in found.revisions.iter().copied() {
                 described.add(part);

@@ -183,7 +183,7 @@ impl Review<'_> {
         if result.is_ok() && plan.writes() > 0 && !self.flags.dry_run {
             result = self.confirm(&summary).and_then(|()| {
                 let is_at_risk = !self.is_import && !plan.is_atomic();
-                let copy = is_at_risk.then(|| saved::safeguard(&plan, &self.prefix, &session.program));
+                let copy = is_at_risk.then(|| saved::safeguard(&plan, &session.program));
                 let result = self.apply(session, &plan, &mut summary);
                 // After its failure, a rollback to a revision saves all keys of that revision.
                 if let Some(path) = copy.flatten().filter(|_| result.is_ok() || !is_undo) {

@@ -73,15 +73,7 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
         ))?;
         rows.iter()
             .try_for_each(|row| print_line(row.line(width, time_width, key_width)))?;
-        let revisions = Revisions::from_iter(newest.later.iter().copied().chain([newest.revision]));
-        let command = undo::commands(
-            &client,
-            &context.program,
-            &revisions,
-            std::slice::from_ref(prefix),
-        )
-        .await;
-        print_line(format!("\nTo undo change {}, run:\n{command}", newest.revision))?;
+        print_line(offer(&client, &context.program, prefix, newest, compacted).await)?;
     } else {
         print_line("The history has no changes under this prefix that can be undone.")?;
     }
@@ -91,6 +83,23 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
         print_error!("The history before revision {compacted} has been compacted.\n{OTHER_SOURCES}");
     }
     Ok(())
+}
+
+/// Returns the way to undo a change, or what is left of it after the compaction.
+async fn offer(client: &Client, program: &str, prefix: &Bytes, row: &Row, compacted: i64) -> String {
+    let revisions = Revisions::from_iter(row.later.iter().copied().chain([row.revision]));
+    let known = undo::describe(client, &revisions).await;
+    if known.is_some_and(|known| known.first_revision <= compacted) {
+        let flags = format!("--to-revision {compacted}");
+        let command = undo::rollback(program, prefix, &flags);
+        let command = command.unwrap_or_else(|| format!("{program} rollback --all {flags}"));
+        return format!(
+            "\nChange {} began before the compaction. To return to the oldest state that is left, run:\n  {command}",
+            row.revision
+        );
+    }
+    let command = undo::commands(client, program, &revisions, std::slice::from_ref(prefix)).await;
+    format!("\nTo undo change {}, run:\n{command}", row.revision)
 }
 
 /// Like [`undoable`], with one row for all revisions of a bulk operation, and with authors.

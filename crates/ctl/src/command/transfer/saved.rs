@@ -32,8 +32,12 @@ pub(super) fn keep(
 }
 
 /// Saves the values of a plan before its first write, so that they also outlive a Ctrl-C. A failure is no reason to give up.
-pub(super) fn safeguard(plan: &Plan, prefix: &[u8], program: &str) -> Option<PathBuf> {
-    let saved = keep(plan.versions(), prefix, "undo");
+pub(super) fn safeguard(plan: &Plan, program: &str) -> Option<PathBuf> {
+    if plan.versions().all(|kv| kv.is_ok_and(|kv| kv.version == 0)) {
+        return None;
+    }
+    // Without a prefix, so that nobody prunes one with a file that has only some of its keys.
+    let saved = keep(plan.versions(), &[], "undo");
     match &saved {
         Ok(path) => print_error!(
             "Until this has finished, the old values are also in a file:\n  {program} import {} --dry-run",

@@ -366,6 +366,12 @@ fn check_list(is_interleaved: bool) -> Result<(), &'static str> {
         world.member.apply(Request::Put(put(&key, value))).unwrap();
     }
     let last = world.member.machine.revision().0;
+    let ends = Revisions::from_iter(last - 2..=last).abridged();
+    let is_refused = matches!(
+        world.undo(&ends),
+        Err(ChangeError::SeveralChanges(_) | ChangeError::Unrecorded(_))
+    );
+    ensure(is_refused, "the ends of several changes are no range")?;
     let named = (last - 2..=last).filter(|revision| !is_interleaved || *revision != last - 1);
     let (_, again) = world.undo(&named.collect()).or(Err("a list can be undone"))?;
     let value = if is_interleaved { "three" } else { "old" };
