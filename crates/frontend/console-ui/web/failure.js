@@ -45,7 +45,7 @@ export class Failure extends Error {
 
   /** A canceled watch has only the message. */
   get isDenied() {
-    return this.code === Code.permissionDenied || /permission denied/.test(this.message);
+    return this.code === Code.permissionDenied || /etcdserver: permission denied/.test(this.message);
   }
 
   get isCompacted() {

@@ -137,7 +137,7 @@ impl Hub {
     }
 
     /// Lets the store free its compacted rows, although slow clients are still reading a large revision. If that revision is
-    /// compacted, their watches are canceled.
+    /// compacted, their streams end.
     pub fn release_views(&self) {
         self.shared.with_state(|state, _| state.held_views.release_all());
     }

@@ -255,7 +255,25 @@ async fn other_keys_below_a_lock_have_their_place_in_its_queue() {
             lease: key.rsplit('/').next().unwrap().parse().unwrap_or(0),
             ..Default::default()
         };
-        kv.put(put).await.unwrap();
+        // As a campaign does it, because an ordinary put would register an instance.
+        let txn = etcd::TxnRequest {
+            compare: vec![etcd::Compare {
+                target: etcd::compare::CompareTarget::Create as i32,
+                key: key.into(),
+                target_union: Some(etcd::compare::TargetUnion::CreateRevision(0)),
+                ..Default::default()
+            }],
+            success: vec![etcd::RequestOp {
+                request: Some(etcd::request_op::Request::RequestPut(put)),
+            }],
+            failure: vec![etcd::RequestOp {
+                request: Some(etcd::request_op::Request::RequestRange(etcd::RangeRequest {
+                    key: key.into(),
+                    ..Default::default()
+                })),
+            }],
+        };
+        kv.txn(txn).await.unwrap();
     }
     let all = server.console().await.locks(LocksRequest::default()).await;
     let describe = |lock: &LockQueue| {

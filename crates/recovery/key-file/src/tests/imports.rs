@@ -69,8 +69,12 @@ impl Cluster for Store {
         })
     }
 
-    fn txn(&mut self, _: TxnRequest) -> Result<Option<i64>, CallError> {
-        panic!("a check has written");
+    fn txn(&mut self, request: TxnRequest) -> Result<Option<i64>, CallError> {
+        assert!(
+            request.success.is_empty() && request.failure.is_empty(),
+            "a check has written"
+        );
+        Ok(None)
     }
 
     fn has_lease(&mut self, _: i64) -> Result<bool, CallError> {

@@ -113,7 +113,7 @@ fn chunks_are_bounded() -> bool {
         ..Options::default()
     };
     let (mut uses, mut live) = (Uses::with(options()), BTreeSet::new());
-    for round in 0..600 {
+    for round in 0..2500 {
         let (group, size) = (uses.random.below(1 << 40), 1 + uses.random.below(60));
         let mut keys = Vec::from_iter((0..size).map(|number| bytes(&format!("{group:012x}/{number:02}"))));
         for part in keys.chunks(1 + uses.random.below(40) as usize) {
@@ -121,7 +121,7 @@ fn chunks_are_bounded() -> bool {
         }
         live.extend(keys.extract_if(.., |_| uses.random.below(16) == 0));
         uses.delete(&keys);
-        if round % 100 == 99 {
+        if round % 500 == 499 {
             (uses.store, uses.writer) = Store::open(uses.engine.clone(), options()).unwrap();
             uses.store.verify().unwrap();
         }

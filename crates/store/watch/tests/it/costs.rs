@@ -3,6 +3,7 @@
 use crate::world::{self, Op, World};
 use model::KeyRange;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use std::task::{Context, Poll, Waker};
 use storage::faulty::Operation;
 use watch::{Options, StreamOptions, WatchReceiver, WatchSender};
 
@@ -242,7 +243,7 @@ fn a_full_queue_does_not_cost_the_history_again() {
 
 /// Fault: a client that doesn't read keeps compacted rows on a disk that is running out of space.
 #[test]
-fn released_views_end_only_the_watches_of_compacted_revisions() {
+fn released_views_end_only_the_streams_of_compacted_revisions() {
     for is_compacted in [false, true] {
         let mut world = World::new(Options::default());
         fill(&mut world, 3000);
@@ -255,10 +256,11 @@ fn released_views_end_only_the_watches_of_compacted_revisions() {
             world.compact(later).unwrap();
         }
         world.hub.release_views();
-        let received = world::drain(&mut responses);
-        match is_compacted {
-            true => assert!(received.iter().all(|response| response.canceled) && !received.is_empty()),
-            false => assert_eq!(events(&received), 3000),
+        if is_compacted {
+            let next = responses.poll_next(&mut Context::from_waker(Waker::noop()));
+            assert!(matches!(next, Poll::Ready(None)));
+        } else {
+            assert_eq!(events(&world::drain(&mut responses)), 3000);
         }
     }
 }

@@ -297,6 +297,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "quorate-client",
             "restore-prefix",
             "seeded-bugs",
+            "tls",
         ],
     ),
     // ctl: Go's formats of tables, numbers and command lines. wal: options for the log of a restored
