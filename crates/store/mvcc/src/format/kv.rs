@@ -82,6 +82,15 @@ impl<'a> Fields<'a> {
         );
     }
 
+    /// Returns only the key, which is the first field unless it is empty.
+    #[inline]
+    pub(crate) fn parse_key(kv: &'a [u8]) -> Result<&'a [u8]> {
+        match kv {
+            [0x0a, rest @ ..] => Input(rest).bytes(),
+            _ => Ok(Fields::parse(kv)?.key),
+        }
+    }
+
     pub fn parse(kv: &'a [u8]) -> Result<Fields<'a>> {
         let mut input = Input(kv);
         let mut fields = Fields::default();

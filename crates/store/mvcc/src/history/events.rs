@@ -45,7 +45,6 @@ pub struct StoredEvent<'a> {
     pub at: RevisionKey,
     /// The changed key.
     pub key: &'a [u8],
-    is_creation: bool,
     record: LogRow<'a>,
     view: &'a View,
     reader: &'a EventReader,
@@ -67,11 +66,9 @@ impl EventReader {
                 continue;
             }
             let record = LogRow::parse(row)?;
-            let fields = Fields::parse(record.row.kv)?;
             let event = StoredEvent {
                 at,
-                key: fields.key,
-                is_creation: fields.is_creation(record.row.kind),
+                key: Fields::parse_key(record.row.kv)?,
                 record,
                 view,
                 reader: self,
@@ -142,8 +139,12 @@ impl StoredEvent<'_> {
     }
 
     /// Returns whether its previous version is compacted.
-    pub fn has_lost_previous(&self) -> bool {
-        !self.is_creation && self.at.main == self.view.compacted
+    pub fn has_lost_previous(&self) -> Result<bool> {
+        Ok(self.at.main == self.view.compacted && !self.is_creation()?)
+    }
+
+    fn is_creation(&self) -> Result<bool> {
+        Ok(Fields::parse(self.record.row.kv)?.is_creation(self.kind()))
     }
 
     /// Returns the length of [`StoredEvent::encode`], without reading the previous version.
@@ -173,7 +174,7 @@ impl StoredEvent<'_> {
 
     /// Locates the version before this revision. As in etcd, earlier changes of the same transaction do not count.
     fn previous(&self) -> Result<Option<PreviousVersion>> {
-        if self.is_creation || self.has_lost_previous() {
+        if self.at.main == self.view.compacted || self.is_creation()? {
             return Ok(None);
         }
         if self

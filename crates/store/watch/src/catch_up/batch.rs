@@ -98,6 +98,8 @@ impl Batch {
     pub(super) fn new(members: Vec<Member>) -> Batch {
         Batch {
             waiting: members.into(),
+            // Most keys then meet an empty map, and aren't hashed.
+            index: Index::large(),
             ..Batch::default()
         }
     }
@@ -167,7 +169,7 @@ impl Batch {
     }
 
     /// Adds a change of the current revision to the groups that want it.
-    #[seeded_bug(WatchBug::PreviousVersionOmitted, stored.has_lost_previous() => false)]
+    #[seeded_bug(WatchBug::PreviousVersionOmitted, stored.has_lost_previous()? => false)]
     pub(super) fn add(&mut self, event: &Event<'_>) -> mvcc::Result<()> {
         let (key, kind, sub) = event.describe();
         self.found.clear();
@@ -177,7 +179,7 @@ impl Batch {
             if stored.is_superseded()? {
                 return Ok(());
             }
-            has_lost_previous = stored.has_lost_previous();
+            has_lost_previous = stored.has_lost_previous()?;
         }
         let mut encodings = [None, None];
         while let Some(id) = self.found.pop() {
