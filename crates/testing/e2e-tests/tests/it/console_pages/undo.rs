@@ -119,8 +119,8 @@ async fn one_edit_is_undone_and_no_lock_is_revived() {
     tab.click(".change .revision", "3").await;
     wait_for_all(
         &mut tab,
-        ".change-body button",
-        &["Whole value", "Undo only this change…"],
+        ".change-body > .actions button",
+        &["Undo only this change…"],
     )
     .await;
     tab.click("button", "Undo only this change…").await;
