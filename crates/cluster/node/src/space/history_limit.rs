@@ -206,7 +206,10 @@ impl Ages {
                 live,
             }),
         }
-        while let Some(old) = self.samples.pop_front_if(|sample| now >= sample.at + UNDO_TIME) {
+        let count = self
+            .samples
+            .partition_point(|sample| now >= sample.at + UNDO_TIME);
+        if let Some(old) = self.samples.drain(..count).next_back() {
             self.old = old.revision;
         }
     }
