@@ -9,7 +9,8 @@ use client::pb::etcdserverpb::{Member, MemberListRequest, ResponseHeader};
 use client::{Client, ConnectionFailure, Options, Tls};
 use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// Pause between attempts to connect.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
