@@ -222,7 +222,7 @@ impl Scenario {
         }
     }
 
-    /// The quota in [`Scenario::FullStore`] and [`Scenario::FillingBurst`].
+    /// The quota in the scenarios that fill a store.
     pub(crate) const QUOTA: u64 = 200_000;
     /// The retention in [`Scenario::AgingHistory`].
     pub(crate) const RETENTION: u64 = 10 * SECOND;

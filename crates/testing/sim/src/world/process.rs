@@ -73,7 +73,7 @@ pub struct TurnResult {
 impl NodeSetup {
     fn set_scenario_options(&self, config: &SimConfig, options: &mut Options) {
         let quota = match config.plot {
-            Plot::Scenario(Scenario::SmallQuotas) if self.host >= config.members => 1000,
+            Plot::Scenario(Scenario::SmallQuotas) if self.host >= config.members => Scenario::QUOTA,
             Plot::Scenario(Scenario::SmallQuotas) => 1 << 30,
             Plot::Scenario(Scenario::FullStore | Scenario::FillingBurst) => Scenario::QUOTA,
             Plot::Scenario(Scenario::AgingHistory) => {

@@ -1,5 +1,6 @@
 //! A scenario in which members have a smaller quota than their cluster.
 
+use crate::Scenario;
 use crate::oracle::Violation;
 use crate::simulation::Simulation;
 use crate::world::time::SECOND;
@@ -28,10 +29,10 @@ impl Simulation {
         let replica = *self.add_replicas(leader)?.last().ok_or("there is no replica")?;
         // The lease of the first write expires.
         self.run_for(4 * SECOND)?;
-        let put = |value: &'static str| {
+        let put = |value: &str| {
             Request::Put(pb::PutRequest {
                 key: "compact_rev_key".into(),
-                value: value.into(),
+                value: value.to_owned().into(),
                 ..Default::default()
             })
         };
@@ -42,7 +43,8 @@ impl Simulation {
                 alarm: pb::AlarmType::Nospace as i32,
             })
         };
-        self.expect_one_entry(leader, put("at the leader"))?;
+        // As history, so that a compaction would make room.
+        self.expect_one_entry(leader, put(&"x".repeat(Scenario::QUOTA as usize)))?;
         self.expect_one_entry(replica, put("at the replica"))?;
         if !*self.node(replica)?.lag_watch().borrow() {
             return Err(format!("h{replica} stays ready beyond its quota"));
@@ -50,7 +52,7 @@ impl Simulation {
 
         self.record("the leader has a small quota beside etcd");
         self.outbox.has_etcd.store(true, Ordering::Relaxed);
-        self.node(leader)?.inherit_quota(Some(1000));
+        self.node(leader)?.inherit_quota(Some(Scenario::QUOTA));
         self.expect_one_entry(leader, put("beside etcd"))?;
         self.expect_one_entry(leader, alarm(self.hosts[leader].member_id))?;
         self.expect_one_entry(leader, alarm(self.hosts[replica].member_id))?;
