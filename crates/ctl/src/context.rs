@@ -3,10 +3,10 @@
 use crate::exit::{Failure, Result};
 use crate::global_flags::{Global, show_flags};
 use crate::go;
-use crate::output::{print_line, write_out};
-use crate::print::{Format, Printer, Report};
+use crate::print::{Format, Printer, Report, Summary};
 use client::pb::etcdserverpb::{Member, MemberListRequest, ResponseHeader};
 use client::{Client, ConnectionFailure, Options, Tls};
+use std::fmt::Display;
 use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -46,7 +46,8 @@ pub enum Purpose {
 }
 
 impl Context {
-    pub async fn new(global: &Global) -> Result<Context> {
+    /// `formats` are those that the command has.
+    pub async fn new(global: &Global, formats: &[Format]) -> Result<Context> {
         if global.debug {
             show_flags(global);
         }
@@ -60,7 +61,11 @@ impl Context {
                 return Err(Failure::settings(message));
             }
         }
-        let format = Format::parse(&global.write_out)?;
+        let printer = Printer {
+            hex: global.hex,
+            width: crate::output::columns().map(|columns| columns.min(WIDTH_MAX)),
+            ..Printer::new(Format::parse(&global.write_out, formats)?)
+        };
         let mut endpoints = discovered(global).await?;
         if endpoints.is_empty() {
             let given = global.endpoints.iter();
@@ -71,17 +76,12 @@ impl Context {
             }
         }
         Ok(Context {
-            printer: Printer {
-                format,
-                hex: global.hex,
-                value_only: false,
-                width: terminal_width(),
-            },
+            printer,
             timeout: global.command_timeout,
             timeout_given: global.is_given("command-timeout"),
             endpoints_given: global.is_given("endpoints") || !global.discovery_srv.is_empty(),
             program: crate::shell::program(global),
-            options: options(global)?,
+            options: options(global, &printer)?,
             last_client: Mutex::default(),
             endpoints,
         })
@@ -264,7 +264,17 @@ impl Context {
 
     /// Prints a response.
     pub fn print(&self, report: Report) -> Result {
-        write_out(&self.printer.render_for_stdout(&report)?)
+        Ok(self.printer.print(&report)?)
+    }
+
+    /// Prints any other result.
+    pub fn summarize(&self, summary: Summary) -> Result {
+        Ok(self.printer.summarize(&summary)?)
+    }
+
+    /// See [`Printer::say`].
+    pub fn say(&self, line: impl Display) -> Result {
+        Ok(self.printer.say(line)?)
     }
 }
 
@@ -322,7 +332,7 @@ fn connect_failure(error: client::Error) -> Failure {
     }
 }
 
-fn options(global: &Global) -> Result<Options> {
+fn options(global: &Global, printer: &Printer) -> Result<Options> {
     let or_default = |bytes: usize, default: usize| if bytes == 0 { default } else { bytes };
     let defaults = Options::default();
     Ok(Options {
@@ -335,6 +345,7 @@ fn options(global: &Global) -> Result<Options> {
         request_bytes_max: or_default(global.max_request_bytes, defaults.request_bytes_max),
         response_bytes_max: or_default(global.max_recv_bytes, defaults.response_bytes_max),
         credentials: credentials(
+            printer,
             &global.user,
             &global.password,
             &global.auth_jwt_token,
@@ -348,6 +359,7 @@ fn options(global: &Global) -> Result<Options> {
 
 /// Returns the user and the password. Asks for the password if the flags do not have it.
 pub fn credentials(
+    printer: &Printer,
     user: &str,
     password: &str,
     token: &str,
@@ -361,7 +373,7 @@ pub fn credentials(
     }
     Ok(Some(match user.split_once(':') {
         Some((user, password)) => (user.to_owned(), password.to_owned()),
-        None => (user.to_owned(), ask_password(prompt)?),
+        None => (user.to_owned(), ask_password(printer, prompt)?),
     }))
 }
 
@@ -394,9 +406,9 @@ pub fn identity(cert: &str, key: &str) -> Result<Option<(std::path::PathBuf, std
 }
 
 /// Reads a line from standard input. If that is a terminal, it does not show what is typed.
-pub fn ask_password(prompt: &str) -> Result<String> {
+pub fn ask_password(printer: &Printer, prompt: &str) -> Result<String> {
     use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
-    write_out(prompt.as_bytes())?;
+    printer.write_text(prompt)?;
     let stdin = std::io::stdin();
     let shown = if stdin.is_terminal() {
         tcgetattr(&stdin).ok()
@@ -412,7 +424,7 @@ pub fn ask_password(prompt: &str) -> Result<String> {
     let read = stdin.read_line(&mut line);
     if let Some(shown) = &shown {
         tcsetattr(&stdin, OptionalActions::Flush, shown).map_err(Failure::io)?;
-        print_line("")?;
+        printer.say("")?;
     }
     read.map_err(Failure::io)?;
     Ok(line.trim_end_matches(['\n', '\r']).to_owned())
@@ -420,13 +432,6 @@ pub fn ask_password(prompt: &str) -> Result<String> {
 
 /// Largest width of a table. Wider ones are hard to read, and do not fit into tickets and chats.
 const WIDTH_MAX: usize = 120;
-
-/// Returns the width for tables on a terminal.
-fn terminal_width() -> Option<usize> {
-    let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
-    // Terminals of tests and tools have no size.
-    (size.ws_col > 0).then(|| WIDTH_MAX.min(size.ws_col.into()))
-}
 
 /// Returns the revision in a header.
 pub fn revision(header: &Option<ResponseHeader>) -> i64 {

@@ -2,13 +2,12 @@
 
 use crate::exit::report::Failure;
 use crate::go;
-use crate::output::write_styled;
+use crate::output::{is_terminal, write_styled};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches};
 use std::any::TypeId;
 use std::error::Error;
 use std::ffi::{OsStr, OsString};
-use std::io::IsTerminal;
 use std::path::Path;
 use std::time::Duration;
 
@@ -204,7 +203,7 @@ pub fn parse_failure(error: &clap::Error, grammar: &clap::Command) -> Failure {
     let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
     if is_help(error) {
         let text = error.render();
-        let text = match std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none() {
+        let text = match is_terminal() && std::env::var_os("NO_COLOR").is_none() {
             true => text.ansi().to_string(),
             false => text.to_string(),
         };

@@ -3,6 +3,8 @@
 //! Does not depend on the server. Pure functions of the responses ([`mod@print`]) make the output, so that tests of its
 //! format need no server.
 
+#![deny(clippy::print_stdout)]
+
 #[macro_use]
 mod output;
 
@@ -31,7 +33,7 @@ mod web;
 pub use cli::dispatch::ETCD_VERSION;
 pub use cli::help::documented as command_line;
 pub use command::access::user::new_password;
-pub use command::completion::{PAGES as COMPLETION_PAGES, print_script};
+pub use command::completion::{PAGES as COMPLETION_PAGES, script as completion_script};
 pub use command::keys::{txn, watch_args};
 pub use exit::report::Failure;
 #[doc(hidden)]

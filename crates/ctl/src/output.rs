@@ -1,4 +1,4 @@
-//! Writes to standard output, and log lines to standard error.
+//! Writes to standard output for the printer and the help, and log lines to standard error.
 
 use crate::exit::{Failure, Result};
 use crate::go::{Object, json_string};
@@ -11,12 +11,16 @@ macro_rules! print_error {
 }
 
 pub(crate) fn write_error(line: std::fmt::Arguments<'_>) {
-    let line = match std::io::stderr().is_terminal() {
-        true => format!("{}\n", harmless(line.to_string().as_bytes())),
-        false => format!("{line}\n"),
+    write_error_text(&format!("{line}\n"));
+}
+
+pub(crate) fn write_error_text(text: &str) {
+    let text = match std::io::stderr().is_terminal() {
+        true => harmless(text.as_bytes()),
+        false => text.to_owned(),
     };
     // A terminal that has hung up must not end a program that still has a job to stop.
-    _ = std::io::stderr().write_all(line.as_bytes());
+    _ = std::io::stderr().write_all(text.as_bytes());
 }
 
 /// Prints a line in the format of etcd's logs, which programs that call etcdctl know to ignore.
@@ -30,9 +34,21 @@ pub fn log(level: &str, message: &str, fields: &[(&str, &str)]) {
     print_error!("{}", line.finish());
 }
 
+/// Returns whether standard output is a terminal.
+pub(crate) fn is_terminal() -> bool {
+    std::io::stdout().is_terminal()
+}
+
+/// Returns the number of columns of the terminal on standard output.
+pub(crate) fn columns() -> Option<usize> {
+    let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
+    // Terminals of tests and tools have no size.
+    (size.ws_col > 0).then(|| size.ws_col.into())
+}
+
 /// Writes to standard output without buffering. A terminal gets control characters as escapes.
 pub fn write_out(bytes: &[u8]) -> Result {
-    match std::io::stdout().is_terminal() {
+    match is_terminal() {
         true => write_styled(harmless(bytes).as_bytes()),
         false => write_styled(bytes),
     }
@@ -51,9 +67,4 @@ pub(crate) fn write_failure(error: std::io::Error) -> Failure {
         ErrorKind::BrokenPipe => Failure::silent(141),
         _ => Failure::io(error),
     }
-}
-
-/// Writes a line to standard output.
-pub fn print_line(line: impl std::fmt::Display) -> Result {
-    write_out(format!("{line}\n").as_bytes())
 }

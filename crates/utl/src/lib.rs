@@ -3,6 +3,8 @@
 //! Prepares new clusters. Works on snapshots, on continuous backups, and on the data directories of stopped servers, of Quorate and of etcd.
 //! Uses the network only for backups in cloud storage, and to restore keys into a running cluster.
 
+#![deny(clippy::print_stdout)]
+
 mod backup_cli;
 mod cli;
 mod command;

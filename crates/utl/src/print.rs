@@ -1,86 +1,66 @@
-//! etcdutl's output formats.
+//! The results that etcdutl has too, in its formats.
 
-use crate::Result;
-use ctl::print::Format;
-use ctl::{Failure, go};
+use ctl::go;
+use ctl::print::Summary;
+use serde::Serialize;
+use serde_json::json;
 
-/// A result to print.
-pub enum Report<'a> {
-    Status(&'a backup::Status),
-    HashKv(&'a mvcc::HashKv),
+pub fn status(status: &backup::Status) -> Summary {
+    let backup::Status {
+        hash,
+        revision,
+        keys,
+        bytes,
+        version,
+    } = status;
+    let data =
+        json!({"hash": hash, "revision": revision, "totalKey": keys, "totalSize": bytes, "version": version});
+    let row = vec![
+        format!("{hash:x}"),
+        revision.to_string(),
+        keys.to_string(),
+        go::bytes(*bytes),
+        version.clone(),
+    ];
+    with_row(&["hash", "revision", "total keys", "total size", "version"], row, data).with_fields(format!(
+        "\"Hash\" : {hash}\n\"Revision\" : {revision}\n\"Keys\" : {keys}\n\"Size\" : {bytes}\n\"Version\" : {version}\n"
+    ))
 }
 
-impl Report<'_> {
-    /// Returns the text for standard output.
-    pub fn render(&self, format: Format) -> Result<Vec<u8>> {
-        let (titles, row) = self.row();
-        let text = match format {
-            Format::Simple => format!("{}\n", row.join(", ")),
-            Format::Table => go::table(titles, &[row]),
-            Format::Fields => self.fields(),
-            Format::Json => self.json(),
-            Format::Protobuf => return Err(Failure::feature("protobuf not supported as output format")),
-        };
-        Ok(text.into_bytes())
+pub fn hash_kv(found: &mvcc::HashKv) -> Summary {
+    /// Unlike `json!`, keeps the order of the fields.
+    #[derive(Serialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Data {
+        hash: u32,
+        hash_revision: i64,
+        compact_revision: i64,
     }
+    let (hash, hash_revision, compact_revision) =
+        (found.hash, found.hash_revision.0, found.compact_revision.0);
+    let data = Data {
+        hash,
+        hash_revision,
+        compact_revision,
+    };
+    let row = vec![
+        hash.to_string(),
+        hash_revision.to_string(),
+        compact_revision.to_string(),
+    ];
+    with_row(&["hash", "hash revision", "compact revision"], row, data).with_fields(format!(
+        "\"Hash\" : {hash}\n\"Hash revision\" : {hash_revision}\n\"Compact revision\" : {compact_revision}\n"
+    ))
+}
 
-    fn row(&self) -> (&'static [&'static str], Vec<String>) {
-        match self {
-            Report::Status(status) => (
-                &["hash", "revision", "total keys", "total size", "version"],
-                vec![
-                    format!("{:x}", status.hash),
-                    status.revision.to_string(),
-                    status.keys.to_string(),
-                    go::bytes(status.bytes),
-                    status.version.clone(),
-                ],
-            ),
-            Report::HashKv(hash) => (
-                &["hash", "hash revision", "compact revision"],
-                vec![
-                    hash.hash.to_string(),
-                    hash.hash_revision.0.to_string(),
-                    hash.compact_revision.0.to_string(),
-                ],
-            ),
-        }
-    }
-
-    fn fields(&self) -> String {
-        match self {
-            Report::Status(status) => format!(
-                "\"Hash\" : {}\n\"Revision\" : {}\n\"Keys\" : {}\n\"Size\" : {}\n\"Version\" : {}\n",
-                status.hash, status.revision, status.keys, status.bytes, status.version
-            ),
-            Report::HashKv(hash) => format!(
-                "\"Hash\" : {}\n\"Hash revision\" : {}\n\"Compact revision\" : {}\n",
-                hash.hash, hash.hash_revision.0, hash.compact_revision.0
-            ),
-        }
-    }
-
-    fn json(&self) -> String {
-        match self {
-            Report::Status(status) => format!(
-                "{{\"hash\":{},\"revision\":{},\"totalKey\":{},\"totalSize\":{},\"version\":{}}}\n",
-                status.hash,
-                status.revision,
-                status.keys,
-                status.bytes,
-                go::json_string(&status.version)
-            ),
-            Report::HashKv(hash) => format!(
-                "{{\"hash\":{},\"hashRevision\":{},\"compactRevision\":{}}}\n",
-                hash.hash, hash.hash_revision.0, hash.compact_revision.0
-            ),
-        }
-    }
+fn with_row(titles: &[&str], row: Vec<String>, data: impl Serialize) -> Summary {
+    Summary::new(row.join(", ") + "\n", data).with_table(go::table(titles, &[row]))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ctl::print::{Format, Printer};
     use model::Revision;
 
     #[test]
@@ -97,33 +77,33 @@ mod tests {
             hash_revision: Revision(43),
             compact_revision: Revision(25),
         };
-        let show = |format, report: Report<'_>| String::from_utf8(report.render(format).unwrap()).unwrap();
+        let show = |format, summary| Printer::new(format).render_summary(&summary).unwrap();
         assert_eq!(
-            show(Format::Simple, Report::Status(&status)),
+            show(Format::Simple, super::status(&status)),
             "b41ff9c9, 43, 28, 74 kB, 3.7.0\n"
         );
         assert_eq!(
-            show(Format::Json, Report::Status(&status)),
+            show(Format::Json, super::status(&status)),
             "{\"hash\":3021994441,\"revision\":43,\"totalKey\":28,\"totalSize\":73728,\"version\":\"3.7.0\"}\n"
         );
         assert_eq!(
-            show(Format::Fields, Report::Status(&status)),
+            show(Format::Fields, super::status(&status)),
             "\"Hash\" : 3021994441\n\"Revision\" : 43\n\"Keys\" : 28\n\"Size\" : 73728\n\"Version\" : 3.7.0\n"
         );
         assert!(
-            show(Format::Table, Report::Status(&status))
+            show(Format::Table, super::status(&status))
                 .contains("│   HASH   │ REVISION │ TOTAL KEYS │ TOTAL SIZE │ VERSION │")
         );
+        assert_eq!(show(Format::Simple, hash_kv(&hash)), "3495323524, 43, 25\n");
         assert_eq!(
-            show(Format::Simple, Report::HashKv(&hash)),
-            "3495323524, 43, 25\n"
-        );
-        assert_eq!(
-            show(Format::Json, Report::HashKv(&hash)),
+            show(Format::Json, hash_kv(&hash)),
             "{\"hash\":3495323524,\"hashRevision\":43,\"compactRevision\":25}\n"
         );
         assert_eq!(
-            Report::HashKv(&hash).render(Format::Protobuf).unwrap_err().code,
+            Printer::new(Format::Protobuf)
+                .render_summary(&hash_kv(&hash))
+                .unwrap_err()
+                .code,
             4
         );
     }

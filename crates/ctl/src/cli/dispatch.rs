@@ -13,22 +13,27 @@ use crate::command::transfer::{export, import, rollback};
 use crate::command::{check, completion, make_mirror, migrate, site};
 use crate::context::Context;
 use crate::exit::Result;
-use crate::output::print_line;
+use crate::print::{Format, Printer, Summary};
 use crate::{advice, manual, ui, web};
+use serde_json::json;
 
 /// Version of etcd with the same command line.
 pub const ETCD_VERSION: &str = "3.7.1";
 
 /// Runs a command.
 pub(crate) async fn run(invocation: Invocation) -> Result {
-    match &invocation.command {
-        Command::Version => return version(),
-        Command::Completion(flags) => return Ok(completion::print_script(&flags.args, documented())?),
-        Command::Options => return options(),
-        _ => {}
+    let local = match &invocation.command {
+        Command::Version => Some(version()),
+        Command::Completion(flags) => Some(completion::script(&flags.args, documented())?),
+        Command::Options => Some(options()),
+        _ => None,
+    };
+    if let Some(summary) = local {
+        let format = Format::parse(&invocation.global.write_out, invocation.formats)?;
+        return Ok(Printer::new(format).summarize(&summary)?);
     }
     let is_write = advice::is_write(&invocation.name);
-    let context = Context::new(&invocation.global).await?;
+    let context = Context::new(&invocation.global, invocation.formats).await?;
     match run_with(&context, invocation.command).await {
         Ok(()) => Ok(()),
         Err(failure) => {
@@ -82,18 +87,21 @@ async fn run_with(context: &Context, command: Command) -> Result {
     }
 }
 
-fn version() -> Result {
+fn version() -> Summary {
     let (api, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));
-    print_line(format!("etcdctl version: {ETCD_VERSION}"))?;
-    print_line(format!("API version: {api}"))?;
-    print_line(format!("quoratectl version: {}", env!("CARGO_PKG_VERSION")))
+    let own = env!("CARGO_PKG_VERSION");
+    Summary::new(
+        format!("etcdctl version: {ETCD_VERSION}\nAPI version: {api}\nquoratectl version: {own}\n"),
+        json!({"etcdctl": ETCD_VERSION, "api": api, "quoratectl": own}),
+    )
 }
 
-/// Prints the flags of all commands under cobra's title.
-fn options() -> Result {
+/// Lists the flags of all commands under cobra's title.
+fn options() -> Summary {
     let flags = manual::flags(&documented(), None);
-    print_line(format!(
-        "The following options can be passed to any command:\n\n{flags}\n"
-    ))?;
-    print_line("Each can also be set by an environment variable: ETCDCTL_ENDPOINTS is --endpoints.")
+    let text = format!(
+        "The following options can be passed to any command:\n\n{flags}\n\n\
+         Each can also be set by an environment variable: ETCDCTL_ENDPOINTS is --endpoints.\n"
+    );
+    Summary::new(text, ())
 }

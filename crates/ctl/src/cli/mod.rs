@@ -1,6 +1,7 @@
 //! The grammar of the command line, and environment variables for global flags.
 
 pub mod dispatch;
+mod formats;
 pub mod help;
 pub mod offline;
 
@@ -17,6 +18,7 @@ use crate::exit::report::{Failure, Result};
 use crate::global_flags::{Global, PREFIX, variable};
 use crate::grammar::{self, ctl_name};
 use crate::output::log;
+use crate::print::Format;
 use crate::{manual, ui, web};
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
@@ -29,6 +31,8 @@ use std::ffi::OsString;
 pub(crate) struct Invocation {
     pub global: Global,
     pub command: Command,
+    /// The output formats that the command has.
+    pub formats: &'static [Format],
     /// Names of the program and the command, such as `quoratectl lease grant`.
     pub name: String,
 }
@@ -165,6 +169,7 @@ impl Command {
 pub(crate) fn parse(args: Vec<OsString>) -> Result<Invocation> {
     let mut args = grammar::accept_version_flag(args);
     let matches = matches(&args)?;
+    let has_format_flag = matches.value_source("write_out") == Some(ValueSource::CommandLine);
     let from_environment = environment(&matches)?;
     let matches = if from_environment.is_empty() {
         matches
@@ -179,10 +184,16 @@ pub(crate) fn parse(args: Vec<OsString>) -> Result<Invocation> {
         .filter_map(|arg| arg.get_long().map(str::to_owned))
         .collect();
     let name = manual::command_name(&ctl_name(), &matches);
-    let cli = Cli::from_arg_matches(&matches).map_err(Failure::error)?;
+    let mut cli = Cli::from_arg_matches(&matches).map_err(Failure::error)?;
+    let formats = formats::of(&cli.command);
+    // A profile that exports the variable must still be able to load the completion script.
+    if formats == Format::OF_TEXT && !has_format_flag {
+        cli.global.write_out = "simple".to_owned();
+    }
     Ok(Invocation {
         global: Global { given, ..cli.global },
         command: cli.command,
+        formats,
         name,
     })
 }

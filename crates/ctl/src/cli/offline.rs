@@ -1,6 +1,7 @@
 //! The commands on files that etcdctl had until 3.5. Scripts still use them, so `quorateutl` is called for them.
 
 use crate::exit::report::Failure;
+use crate::global_flags::variable;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -67,7 +68,11 @@ pub fn run(args: &[OsString]) -> Failure {
     let program = beside
         .into_iter()
         .find(|path| path.is_absolute() && path.is_file());
+    // First, so that a flag overrides it.
+    let format = std::env::var(variable("write-out")).ok();
+    let format = format.filter(|format| !format.is_empty());
     let error = Command::new(program.unwrap_or_else(|| "quorateutl".into()))
+        .args(format.map(|format| format!("--write-out={format}")))
         .args(args)
         .exec();
     Failure::error(format!(

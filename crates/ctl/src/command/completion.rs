@@ -3,7 +3,7 @@
 use crate::completion;
 use crate::exit::report::{Failure, Result};
 use crate::manual::Page;
-use crate::write_out;
+use crate::print::Summary;
 use clap::Args;
 
 /// Documentation of the command, for `quorateutl` too.
@@ -35,8 +35,8 @@ pub struct Flags {
     pub args: Vec<String>,
 }
 
-/// Prints the script for the shell that the arguments name.
-pub fn print_script(args: &[String], mut documented: clap::Command) -> Result {
+/// Returns the script for the shell that the arguments name.
+pub fn script(args: &[String], mut documented: clap::Command) -> Result<Summary> {
     let [shell] = args else {
         let message = format!("accepts 1 arg(s), received {}", args.len());
         return Err(Failure::error(message));
@@ -45,5 +45,5 @@ pub fn print_script(args: &[String], mut documented: clap::Command) -> Result {
         let name = documented.get_name();
         Failure::error(format!("invalid argument {shell:?} for \"{name} completion\""))
     })?;
-    write_out(&script)
+    Ok(Summary::new(String::from_utf8_lossy(&script), ()))
 }

@@ -2,8 +2,7 @@
 
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use crate::output::write_out;
-use crate::print::{Format, console};
+use crate::print::{Format, Summary, console};
 use client::Client;
 use prost::Message;
 
@@ -33,11 +32,8 @@ pub fn print(
     text: impl FnOnce() -> Result<String>,
 ) -> Result {
     match context.printer.format {
-        Format::Simple => write_out(text()?.as_bytes()),
-        Format::Json => write_out(&console::json(name, response)?),
-        _ => Err(Failure::feature(
-            "this command supports only the output formats simple and json",
-        )),
+        Format::Simple => Ok(context.printer.write_text(&text()?)?),
+        _ => context.summarize(Summary::data(console::json(name, response)?)),
     }
 }
 

@@ -8,6 +8,7 @@ use client::pb::quorate::console::v1::*;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, SerializeOptions};
 use quoting::escape;
+use serde::{Serialize, Serializer};
 use similar::TextDiff;
 use std::fmt::Write;
 use std::time::Duration;
@@ -16,35 +17,36 @@ use std::time::Duration;
 const DIFF_TIME: Duration = Duration::from_millis(200);
 
 /// Returns a message of the service as JSON: bytes are base64, and numbers are numbers, as in the other commands.
-pub fn json(name: &str, message: &impl Message) -> Result<Vec<u8>> {
+pub fn json(name: &str, message: &impl Message) -> Result<Json> {
     let pool = DescriptorPool::decode(client::DESCRIPTORS).map_err(Failure::error)?;
     let find = |package| pool.get_message_by_name(&format!("quorate.{package}.v1.{name}"));
     let descriptor = find("console").or_else(|| find("attribution"));
     let descriptor = descriptor.ok_or_else(|| Failure::error(format!("there is no message {name}")))?;
     let message = DynamicMessage::decode(descriptor, &message.encode_to_vec()[..]).map_err(Failure::error)?;
-    let options = SerializeOptions::new()
-        .use_proto_field_name(true)
-        .stringify_64_bit_integers(false);
-    let mut json = Vec::new();
-    let mut serializer = serde_json::Serializer::new(&mut json);
-    message
-        .serialize_with_options(&mut serializer, &options)
-        .map_err(Failure::error)?;
-    Ok(json_line(&String::from_utf8_lossy(&json)))
+    Ok(Json(message))
 }
 
-/// Adds one result of [`json`] to another, as a field.
-pub(crate) fn with_field(object: &[u8], name: &str, value: &[u8]) -> Result<Vec<u8>> {
-    let mut object: serde_json::Map<_, _> = serde_json::from_slice(object).map_err(Failure::error)?;
-    object.insert(
-        name.to_owned(),
-        serde_json::from_slice(value).map_err(Failure::error)?,
-    );
-    Ok(json_line(&serde_json::Value::Object(object).to_string()))
+/// The result of [`json`].
+pub struct Json(DynamicMessage);
+
+impl Serialize for Json {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let options = SerializeOptions::new()
+            .use_proto_field_name(true)
+            .stringify_64_bit_integers(false);
+        self.0.serialize_with_options(serializer, &options)
+    }
 }
 
-fn json_line(json: &str) -> Vec<u8> {
-    format!("{}\n", quoting::escape_json(json)).into_bytes()
+impl Json {
+    /// Adds another message as a field.
+    pub(crate) fn with_field(&self, name: &str, field: &Json) -> Result<serde_json::Value> {
+        // By way of text, because `to_value` would give a 32-bit float the digits of a 64-bit one.
+        let value = |json: &Json| serde_json::from_str::<serde_json::Value>(&serde_json::to_string(json)?);
+        let mut object = value(self).map_err(Failure::error)?;
+        object[name] = value(field).map_err(Failure::error)?;
+        Ok(object)
+    }
 }
 
 /// Returns text that cannot control the terminal. Keys and values are written by other users.

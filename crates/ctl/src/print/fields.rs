@@ -1,6 +1,7 @@
 //! One line per field: `"Name" : value`.
 
-use super::report::{Report, unsupported};
+use super::format::Format;
+use super::report::Report;
 use super::table;
 use crate::exit::report::Result;
 use crate::go::quote;
@@ -115,11 +116,12 @@ impl Out {
             Report::RoleGrantPermission(_, response) => self.header(&response.header),
             Report::RoleRevokePermission(_, _, _, response) => self.header(&response.header),
             Report::UserAdd(_, response) => self.header(&response.header),
+            Report::UserDetail(_, _, roles) => roles.iter().for_each(|role| self.role(role)),
             Report::UserChangePassword(response) => self.header(&response.header),
             Report::UserGrantRole(_, _, response) => self.header(&response.header),
             Report::UserRevokeRole(_, _, response) => self.header(&response.header),
             Report::UserDelete(_, response) => self.header(&response.header),
-            _ => return Err(unsupported("fields")),
+            _ => return Err(Format::Fields.unsupported()),
         }
         Ok(())
     }

@@ -86,6 +86,7 @@ pub(super) fn render(hex: bool, report: &Report) -> Result<Vec<u8>> {
         Report::RoleRevokePermission(_, _, _, response) => only(&response.header),
         Report::UserAdd(_, response) => only(&response.header),
         Report::UserGet(_, response) => names(&response.header, "roles", &response.roles),
+        Report::UserDetail(_, response, roles) => user_detail(response, roles),
         Report::UserList(response) => names(&response.header, "users", &response.users),
         Report::UserChangePassword(response) => only(&response.header),
         Report::UserGrantRole(_, _, response) => only(&response.header),
@@ -317,6 +318,19 @@ fn hash_kv(hash: &HashKvResponse) -> String {
         .nonzero("hash", hash.hash)
         .nonzero("compact_revision", hash.compact_revision)
         .nonzero("hash_revision", hash.hash_revision)
+        .finish()
+}
+
+fn user_detail(user: &AuthUserGetResponse, roles: &[AuthRoleGetResponse]) -> String {
+    let detail = |(name, role): (&String, &AuthRoleGetResponse)| {
+        Object::new()
+            .string("role", name)
+            .list("perm", role.perm.iter().map(permission))
+            .finish()
+    };
+    with_header(&user.header)
+        .list("roles", user.roles.iter().map(|name| json_string(name)))
+        .list("details", user.roles.iter().zip(roles).map(detail))
         .finish()
 }
 

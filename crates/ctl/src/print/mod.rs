@@ -1,34 +1,29 @@
-//! Responses as text, in etcdctl's output formats.
+//! Results as text, in etcdctl's output formats. Commands reach standard output only through the [`Printer`].
 
 pub(crate) mod age;
 pub(crate) mod attribution;
 pub mod console;
 mod fields;
+mod format;
 mod json;
 mod protobuf;
 mod report;
 mod simple;
+mod summary;
 mod table;
 pub(crate) mod terminal;
 pub mod top;
 
+pub use format::Format;
 pub use report::{Health, Report};
+pub use summary::Summary;
 
-use crate::exit::report::{Failure, Result};
-use std::io::IsTerminal;
+use crate::exit::report::Result;
+use crate::output::{is_terminal, write_error_text, write_out, write_styled};
+use std::fmt::Display;
+use std::io::Write;
 
-/// Output format (`--write-out`).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[allow(missing_docs)]
-pub enum Format {
-    Simple,
-    Json,
-    Fields,
-    Protobuf,
-    Table,
-}
-
-/// Settings for formatting responses.
+/// Prints results in the format that was asked for, and keeps everything else out of it.
 #[derive(Clone, Copy, Debug)]
 pub struct Printer {
     /// `--write-out`.
@@ -42,15 +37,26 @@ pub struct Printer {
 }
 
 impl Printer {
-    /// Like [`Printer::render`], but if standard output is a terminal, keys and values that are not text become readable.
-    pub(crate) fn render_for_stdout(&self, report: &Report) -> Result<Vec<u8>> {
-        match self.format {
-            Format::Simple => simple::render(self, report, std::io::stdout().is_terminal()),
-            _ => self.render(report),
+    /// Returns a printer without further options.
+    pub fn new(format: Format) -> Printer {
+        Printer {
+            format,
+            hex: false,
+            value_only: false,
+            width: None,
         }
     }
 
-    /// Returns the text for standard output. Fails if the format does not support the response.
+    /// Prints a response. On a terminal, keys and values that are not text become readable.
+    pub(crate) fn print(&self, report: &Report) -> Result {
+        let bytes = match self.format {
+            Format::Simple => simple::render(self, report, is_terminal()),
+            _ => self.render(report),
+        };
+        Ok(write_out(&bytes?)?)
+    }
+
+    /// Returns the text of a response. Fails if the format does not support it.
     pub fn render(&self, report: &Report) -> Result<Vec<u8>> {
         match self.format {
             Format::Simple => simple::render(self, report, false),
@@ -60,18 +66,48 @@ impl Printer {
             Format::Table => table::render(report, self.width).map(String::into_bytes),
         }
     }
-}
 
-impl Format {
-    /// Parses the value of the flag.
-    pub fn parse(text: &str) -> Result<Format> {
-        match text {
-            "simple" => Ok(Format::Simple),
-            "json" => Ok(Format::Json),
-            "fields" => Ok(Format::Fields),
-            "protobuf" => Ok(Format::Protobuf),
-            "table" => Ok(Format::Table),
-            _ => Err(Failure::feature("unsupported output format")),
+    /// Prints any other result.
+    pub fn summarize(&self, summary: &Summary) -> Result {
+        write_out(self.render_summary(summary)?.as_bytes())?;
+        self.write_text(&summary.advice)
+    }
+
+    /// Returns the text of a summary, without its advice.
+    pub fn render_summary(&self, summary: &Summary) -> Result<String> {
+        match self.format {
+            Format::Simple => Ok(summary.text.clone()),
+            Format::Json => summary.json(),
+            Format::Fields => summary.fields(),
+            Format::Table => summary.table(),
+            Format::Protobuf => Err(self.format.unsupported()),
         }
+    }
+
+    /// Prints a line for people, such as progress. Only the simple format has it on standard output.
+    pub fn say(&self, line: impl Display) -> Result {
+        self.write_text(&format!("{line}\n"))
+    }
+
+    /// Like [`Printer::say`], without adding a newline.
+    pub fn write_text(&self, text: &str) -> Result {
+        match self.format {
+            Format::Simple => write_out(text.as_bytes())?,
+            _ => write_error_text(text),
+        }
+        Ok(())
+    }
+
+    /// Prints this program's own control sequences, in the simple format. The caller has escaped the text between them.
+    pub(crate) fn draw(&self, styled: &str) -> Result {
+        if self.format == Format::Simple {
+            write_styled(styled.as_bytes())?;
+        }
+        Ok(())
+    }
+
+    /// Returns the destination of a file that is too large for a summary. The file must be in this printer's format.
+    pub(crate) fn file(&self) -> impl Write + use<> {
+        std::io::stdout()
     }
 }

@@ -1,6 +1,7 @@
 //! The response messages as they came over the wire.
 
-use super::report::{Report, unsupported};
+use super::format::Format;
+use super::report::Report;
 use crate::exit::report::Result;
 use client::pb::etcdserverpb::ResponseHeader;
 use prost::Message;
@@ -29,7 +30,9 @@ pub(super) fn render(report: &Report) -> Result<Vec<u8>> {
         Report::MemberUpdate(_, response) => response.encode_to_vec(),
         Report::MemberPromote(_, response) => response.encode_to_vec(),
         Report::MemberList(response) => response.encode_to_vec(),
-        Report::Health(_) | Report::Status(_) | Report::HashKv(_) => return Err(unsupported("protobuf")),
+        Report::Health(_) | Report::Status(_) | Report::HashKv(_) => {
+            return Err(Format::Protobuf.unsupported());
+        }
         Report::MoveLeader(_, _, response) => response.encode_to_vec(),
         Report::DowngradeValidate(response)
         | Report::DowngradeEnable(response)
@@ -43,6 +46,7 @@ pub(super) fn render(report: &Report) -> Result<Vec<u8>> {
         Report::RoleRevokePermission(_, _, _, response) => response.encode_to_vec(),
         Report::UserAdd(_, response) => response.encode_to_vec(),
         Report::UserGet(_, response) => response.encode_to_vec(),
+        Report::UserDetail(_, _, roles) => roles.iter().flat_map(Message::encode_to_vec).collect(),
         Report::UserList(response) => response.encode_to_vec(),
         Report::UserChangePassword(response) => response.encode_to_vec(),
         Report::UserGrantRole(_, _, response) => response.encode_to_vec(),

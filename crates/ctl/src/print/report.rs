@@ -1,6 +1,5 @@
 //! The responses that commands print.
 
-use crate::exit::report::Failure;
 use client::pb::etcdserverpb::*;
 use std::time::Duration;
 
@@ -41,6 +40,8 @@ pub enum Report<'a> {
     RoleRevokePermission(&'a str, &'a str, &'a [u8], &'a AuthRoleRevokePermissionResponse),
     UserAdd(&'a str, &'a AuthUserAddResponse),
     UserGet(&'a str, &'a AuthUserGetResponse),
+    /// User, and the permissions of each of their roles.
+    UserDetail(&'a str, &'a AuthUserGetResponse, &'a [AuthRoleGetResponse]),
     UserList(&'a AuthUserListResponse),
     UserChangePassword(&'a AuthUserChangePasswordResponse),
     /// User, role.
@@ -60,8 +61,4 @@ pub struct Health {
     pub took: Option<Duration>,
     /// Error message, empty if the endpoint is healthy.
     pub error: String,
-}
-
-pub(super) fn unsupported(format: &str) -> Failure {
-    Failure::feature(format!("{format} not supported as output format"))
 }

@@ -110,6 +110,13 @@ impl Out<'_> {
                 let roles: String = response.roles.iter().map(|role| format!(" {role}")).collect();
                 line!(self, "Roles:{roles}");
             }
+            Report::UserDetail(user, response, roles) => {
+                line!(self, "User: {user}");
+                for (name, role) in response.roles.iter().zip(*roles) {
+                    self.bytes.push(b'\n');
+                    self.role(name, role);
+                }
+            }
             Report::UserList(response) => self.names(&response.users),
             Report::UserChangePassword(_) => line!(self, "Password updated"),
             Report::UserGrantRole(user, role, _) => line!(self, "Role {role} is granted to user {user}"),
@@ -146,7 +153,7 @@ impl Out<'_> {
     fn txn(&mut self, response: &TxnResponse) -> Result {
         line!(self, "{}", if response.succeeded { "SUCCESS" } else { "FAILURE" });
         for op in &response.responses {
-            line!(self, "");
+            self.bytes.push(b'\n');
             match &op.response {
                 Some(Response::ResponseRange(response)) => self.report(&Report::Get(response))?,
                 Some(Response::ResponsePut(response)) => self.report(&Report::Put(response))?,

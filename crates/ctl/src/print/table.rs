@@ -1,6 +1,7 @@
 //! The table format, and the rows that it shares with the simple format.
 
-use super::report::{Health, Report, unsupported};
+use super::format::Format;
+use super::report::{Health, Report};
 use crate::exit::report::Result;
 use crate::go;
 use client::pb::etcdserverpb::{HashKvResponse, MemberListResponse, StatusResponse};
@@ -17,7 +18,7 @@ pub(super) fn render(report: &Report, width: Option<usize>) -> Result<String> {
             None => statuses(found),
         },
         Report::HashKv(found) => hashes(found),
-        _ => return Err(unsupported("table")),
+        _ => return Err(Format::Table.unsupported()),
     };
     Ok(go::table(titles, &rows))
 }

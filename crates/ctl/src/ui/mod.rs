@@ -58,7 +58,7 @@ enum Message {
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
     none(&flags.args, "ui command accepts no arguments")?;
-    if !std::io::stdout().is_terminal() || !std::io::stdin().is_terminal() {
+    if !crate::output::is_terminal() || !std::io::stdin().is_terminal() {
         return Err(Failure::error(
             "ui command needs a terminal. Use top, tree and search in scripts",
         ));

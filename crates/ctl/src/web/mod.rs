@@ -17,7 +17,7 @@ use crate::command::console;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
-use crate::output::print_line;
+use crate::print::Summary;
 use clap::Args;
 use client::pb::etcdserverpb::StatusRequest;
 use client::pb::quorate::console::v1::OverviewRequest;
@@ -102,7 +102,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     )?);
     let mut terminate = signal(SignalKind::terminate()).map_err(Failure::io)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::io)?;
-    print_line(&url)?;
+    context.summarize(Summary::new(format!("{url}\n"), serde_json::json!({"url": url})))?;
     print_error!(
         "This address has your permissions in the cluster: do not share it. Ctrl-C ends the console."
     );

@@ -100,10 +100,10 @@ fn json_has_numbers_and_names_as_in_the_other_commands() {
         }],
         ..Default::default()
     };
-    let json = String::from_utf8(json("TreeResponse", &response).unwrap()).unwrap();
+    let json = serde_json::to_string(&json("TreeResponse", &response).unwrap()).unwrap();
     assert_eq!(
         json,
-        "{\"nodes\":[{\"name\":\"YS8=\",\"is_prefix\":true,\"keys\":1152921504606846976}]}\n"
+        "{\"nodes\":[{\"name\":\"YS8=\",\"is_prefix\":true,\"keys\":1152921504606846976}]}"
     );
 }
 

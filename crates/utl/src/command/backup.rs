@@ -3,15 +3,16 @@
 use crate::backup_cli::{Choose, Source, Verify};
 use crate::{Result, log, source};
 use archive::{Catalog, Location, Reader, Timeline, TimelineObjects, Usage};
-use ctl::go::{self, Array, Object as JsonObject};
-use ctl::print::Format;
-use ctl::{Failure, write_out};
+use ctl::Failure;
+use ctl::go;
+use ctl::print::Summary;
 use restore::{Depth, format_time as time};
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use storage_engines::Engines;
 
-/// Prints the restorable ranges of each timeline, oldest first.
-pub fn list(source: &Source, format: Format) -> Result {
+/// Returns the restorable ranges of each timeline, oldest first.
+pub fn list(source: &Source) -> Result<Summary> {
     let listing = source::open(source)?.listing().map_err(Failure::error)?;
     let catalog = Catalog::new(listing.iter().map(|(path, bytes)| (&path[..], *bytes)));
     let usage = Usage::new(listing.iter().map(|(path, _)| &path[..]));
@@ -22,28 +23,24 @@ pub fn list(source: &Source, format: Format) -> Result {
     let rows: Vec<Row> = timelines
         .flat_map(|(timeline, objects)| Row::all(*timeline, objects, &usage))
         .collect();
-    let text = match format {
-        Format::Json => rows.iter().map(Row::json).collect::<Vec<_>>(),
-        Format::Simple | Format::Table | Format::Fields => {
-            rows.iter().for_each(Row::warn);
-            let titles = ["timeline", "from", "to", "revisions", "snapshots", "size"];
-            let table = go::table(&titles, &rows.iter().map(Row::cells).collect::<Vec<_>>());
-            return write_out(table.as_bytes());
-        }
-        Format::Protobuf => return Err(Failure::feature("protobuf not supported as output format")),
-    };
-    write_out(format!("{}\n", Array::from(text).finish()).as_bytes())
+    rows.iter().for_each(Row::warn);
+    let titles = ["timeline", "from", "to", "revisions", "snapshots", "size"];
+    let table = go::table(&titles, &Vec::from_iter(rows.iter().map(Row::cells)));
+    Ok(Summary::new(&table, Vec::from_iter(rows.iter().map(Row::json))).with_table(table))
 }
 
 /// Records which timeline is in use.
-pub fn choose(flags: &Choose) -> Result {
+pub fn choose(flags: &Choose) -> Result<Summary> {
     let choose = || Reader::new(Location::parse(&flags.from)?.open()?, Vec::new())?.choose(flags.timeline);
     choose().map_err(Failure::error)?;
     let text = format!(
         "Restores now use timeline {}. Nothing was deleted.\n",
         flags.timeline
     );
-    write_out(text.as_bytes())
+    Ok(Summary::new(
+        text,
+        json!({"timeline": flags.timeline.to_string()}),
+    ))
 }
 
 /// An unbroken range of a timeline.
@@ -105,24 +102,18 @@ impl Row {
         }
     }
 
-    fn json(&self) -> String {
-        let span = |(from_ms, to_ms): &(u64, u64)| {
-            JsonObject::new()
-                .string("from", &time(*from_ms))
-                .string("to", &time(*to_ms))
-                .finish()
-        };
-        let untimed: Vec<String> = self.untimed.iter().map(span).collect();
-        JsonObject::new()
-            .string("timeline", &self.timeline.to_string())
-            .string("from", &time(self.from_ms))
-            .string("to", &time(self.to_ms))
-            .field("firstRevision", self.revisions.0)
-            .field("lastRevision", self.revisions.1)
-            .field("snapshots", self.snapshots)
-            .field("bytes", self.bytes)
-            .field("untimed", Array::from(untimed).finish())
-            .finish()
+    fn json(&self) -> Value {
+        let span = |(from_ms, to_ms): &(u64, u64)| json!({"from": time(*from_ms), "to": time(*to_ms)});
+        json!({
+            "timeline": self.timeline.to_string(),
+            "from": time(self.from_ms),
+            "to": time(self.to_ms),
+            "firstRevision": self.revisions.0,
+            "lastRevision": self.revisions.1,
+            "snapshots": self.snapshots,
+            "bytes": self.bytes,
+            "untimed": Vec::from_iter(self.untimed.iter().map(span)),
+        })
     }
 }
 
@@ -148,8 +139,8 @@ fn explain(problems: &[String], needs_choice: bool) -> String {
     )
 }
 
-/// Checks the backup, and prints the newest state that it restores.
-pub fn verify(flags: &Verify, engines: Engines) -> Result {
+/// Checks the backup, and returns the newest state that it restores.
+pub fn verify(flags: &Verify, engines: Engines) -> Result<Summary> {
     let reader = source::open(&flags.source)?;
     // The quick check also runs on a file system that is read-only.
     let temporary = (!flags.quick).then(|| source::temporary_dir(flags.temp_dir.as_deref()));
@@ -176,14 +167,15 @@ pub fn verify(flags: &Verify, engines: Engines) -> Result {
         return Err(Failure::error(explain(&problems, verified.needs_choice)));
     };
     let (time, revision) = (time(newest.time_ms), newest.revision);
-    let text = match verified.hash {
-        Some(hash) => format!(
-            "The backup is valid up to {time}, revision {revision}, hash {}\n",
-            hash.hash
-        ),
+    let hash = verified.hash.map(|hash| hash.hash);
+    let text = match hash {
+        Some(hash) => format!("The backup is valid up to {time}, revision {revision}, hash {hash}\n"),
         None => format!(
             "The backup is continuous up to {time}, revision {revision}. Contents were not checked.\n"
         ),
     };
-    write_out(text.as_bytes())
+    Ok(Summary::new(
+        text,
+        json!({"time": time, "revision": revision, "hash": hash}),
+    ))
 }

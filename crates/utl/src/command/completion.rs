@@ -2,8 +2,9 @@
 
 use crate::Result;
 use crate::cli::{Completion, documented};
+use ctl::print::Summary;
 use storage_engines::Engines;
 
-pub fn run(flags: &Completion, engines: Engines) -> Result {
-    ctl::print_script(&flags.args, documented(engines))
+pub fn run(flags: &Completion, engines: Engines) -> Result<Summary> {
+    ctl::completion_script(&flags.args, documented(engines))
 }

@@ -4,14 +4,16 @@ use super::revert::check_owner;
 use crate::directory::{Directory, in_use, wait};
 use crate::{Result, cli, log, progress};
 use ctl::Failure;
+use ctl::print::Summary;
 use data_dir::{DataDir, Disk, Error, Options, StoreOpener};
+use serde_json::json;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use storage::Backend;
 use storage_engines::Engines;
 
-pub fn run(flags: &cli::Convert, timeout: Duration, engines: Engines) -> Result {
+pub fn run(flags: &cli::Convert, timeout: Duration, engines: Engines) -> Result<Summary> {
     let (data_dir, engine) = (&flags.member.data_dir, flags.storage_backend);
     if !data_dir.join("member").is_dir() {
         let data_dir = data_dir.display();
@@ -55,7 +57,7 @@ pub fn run(flags: &cli::Convert, timeout: Duration, engines: Engines) -> Result 
         converted.ok_or_else(|| in_use(locked))
     })?;
     let backend = ("storage-backend", engine.name());
-    match converted {
+    match &converted {
         Some(store) => log(
             "info",
             "converted the store; start the member with this --storage-backend",
@@ -69,7 +71,9 @@ pub fn run(flags: &cli::Convert, timeout: Duration, engines: Engines) -> Result 
         ),
         None => log("info", "the store already has this storage engine", &[backend]),
     }
-    Ok(())
+    Ok(Summary::data(
+        json!({"changed": converted.is_some(), "storageBackend": engine.name()}),
+    ))
 }
 
 /// Runs `convert`, and fails if the store that it has `filled` stalls after an error. RocksDB would wait for ever for a full

@@ -4,11 +4,13 @@ use crate::cli::Defrag;
 use crate::directory::{Directory, replace_database};
 use crate::{Result, log, progress};
 use ctl::Failure;
+use ctl::print::Summary;
+use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
 use storage_engines::Engines;
 
-pub fn run(flags: &Defrag, timeout: Duration, engines: Engines) -> Result {
+pub fn run(flags: &Defrag, timeout: Duration, engines: Engines) -> Result<Summary> {
     let dir = &flags.data_dir;
     defragment(dir, timeout, engines).map_err(|failure| {
         let reason = failure.message.unwrap_or_default();
@@ -19,7 +21,7 @@ pub fn run(flags: &Defrag, timeout: Duration, engines: Engines) -> Result {
     })
 }
 
-fn defragment(dir: &Path, timeout: Duration, engines: Engines) -> Result {
+fn defragment(dir: &Path, timeout: Duration, engines: Engines) -> Result<Summary> {
     let shown = dir.display().to_string();
     log("info", "defragmenting", &[("path", &shown)]);
     let (before, after) = match Directory::find(dir, engines)? {
@@ -62,5 +64,5 @@ fn defragment(dir: &Path, timeout: Duration, engines: Engines) -> Result {
             ("current-db-size", &ctl::go::bytes(after)),
         ],
     );
-    Ok(())
+    Ok(Summary::data(json!({"bytesBefore": before, "bytesAfter": after})))
 }

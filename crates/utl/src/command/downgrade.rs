@@ -4,11 +4,13 @@ use crate::cli::Downgrade;
 use crate::directory::Directory;
 use crate::{Result, log, progress};
 use ctl::Failure;
+use ctl::print::Summary;
+use serde_json::json;
 use startup::data_dir::check_log_for_downgrade;
 use std::time::Duration;
 use storage_engines::Engines;
 
-pub fn run(flags: &Downgrade, timeout: Duration, engines: Engines) -> Result {
+pub fn run(flags: &Downgrade, timeout: Duration, engines: Engines) -> Result<Summary> {
     let shown = flags.data_dir.display().to_string();
     let Directory::Quorate(store) = Directory::find(&flags.data_dir, engines)? else {
         return Err(Failure::error(format!(
@@ -41,5 +43,7 @@ pub fn run(flags: &Downgrade, timeout: Duration, engines: Engines) -> Result {
             ("store-format", &mvcc::FORMAT_INITIAL.to_string()),
         ],
     );
-    Ok(())
+    Ok(Summary::data(
+        json!({"changed": before != mvcc::FORMAT_INITIAL, "storeFormat": mvcc::FORMAT_INITIAL}),
+    ))
 }

@@ -3,16 +3,15 @@
 use super::must_exist;
 use crate::cli;
 use crate::directory::{Directory, open_database};
-use crate::print::Report;
-use crate::{Result, progress};
-use ctl::print::Format;
-use ctl::{Failure, write_out};
+use crate::{Result, print, progress};
+use ctl::Failure;
+use ctl::print::Summary;
 use model::Revision;
 use std::path::Path;
 use std::time::Duration;
 use storage_engines::Engines;
 
-pub fn run(flags: &cli::HashKv, timeout: Duration, format: Format, engines: Engines) -> Result {
+pub fn run(flags: &cli::HashKv, timeout: Duration, engines: Engines) -> Result<Summary> {
     let [path] = &flags.args[..] else {
         return Err(Failure::error(format!(
             "accepts 1 arg(s), received {}",
@@ -21,7 +20,7 @@ pub fn run(flags: &cli::HashKv, timeout: Duration, format: Format, engines: Engi
     };
     must_exist(path)?;
     let hash = hash(path, Revision(flags.rev), timeout, engines)?;
-    write_out(&Report::HashKv(&hash).render(format)?)
+    Ok(print::hash_kv(&hash))
 }
 
 fn hash(path: &Path, revision: Revision, timeout: Duration, engines: Engines) -> Result<mvcc::HashKv> {

@@ -3,21 +3,24 @@
 use crate::Result;
 use crate::backup_cli::Init;
 use archive::{Location, Reader};
-use ctl::{Failure, write_out};
+use ctl::Failure;
+use ctl::print::Summary;
+use serde_json::json;
 
-pub fn run(flags: &Init) -> Result {
+pub fn run(flags: &Init) -> Result<Summary> {
     let destination = &flags.destination;
     let init = || {
         let reader = Reader::new(Location::parse(destination)?.open()?, Vec::new())?;
-        if !reader.catalog()?.timelines.is_empty() {
-            return Ok(format!(
-                "{destination} has a backup, which empty members restore. Nothing was changed.\n"
-            ));
+        let has_backup = !reader.catalog()?.timelines.is_empty();
+        if !has_backup {
+            reader.mark_as_new()?;
         }
-        reader.mark_as_new()?;
-        Ok::<_, archive::Error>(format!(
-            "{destination} has no backup, and a cluster may start empty with it.\n"
-        ))
+        Ok::<_, archive::Error>(has_backup)
     };
-    write_out(init().map_err(Failure::error)?.as_bytes())
+    let has_backup = init().map_err(Failure::error)?;
+    let text = match has_backup {
+        true => format!("{destination} has a backup, which empty members restore. Nothing was changed.\n"),
+        false => format!("{destination} has no backup, and a cluster may start empty with it.\n"),
+    };
+    Ok(Summary::new(text, json!({"hasBackup": has_backup})))
 }

@@ -5,7 +5,9 @@ use crate::cli;
 use crate::directory::{Directory, open_database, replace_database};
 use crate::{Result, log};
 use ctl::Failure;
+use ctl::print::Summary;
 use membership::Version;
+use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
 use storage_engines::Engines;
@@ -18,7 +20,7 @@ const NEWEST_KNOWN: (u64, u64) = (Version::NEWEST.major as u64, Version::NEWEST.
 /// The first version of etcd that stores its version in the database.
 const WRITTEN_SINCE: (u64, u64) = (3, 6);
 
-pub fn run(flags: &cli::Migrate, timeout: Duration, engines: Engines) -> Result {
+pub fn run(flags: &cli::Migrate, timeout: Duration, engines: Engines) -> Result<Summary> {
     let target = parse(&flags.target_version)?;
     match Directory::find(&flags.data_dir, engines)? {
         Directory::Etcd { database } => migrate(&database, target, flags.force, timeout),
@@ -42,7 +44,8 @@ pub fn run(flags: &cli::Migrate, timeout: Duration, engines: Engines) -> Result 
                 ))),
             }
         }
-    }
+    }?;
+    Ok(Summary::data(json!({"storageVersion": show(target)})))
 }
 
 /// Does not check the Raft log: only etcd's own tests write entries that an older version cannot read.

@@ -23,39 +23,45 @@ use crate::backup_cli::Backup;
 use crate::cli::{Cli, Command, Snapshot};
 use crate::ownership::Ownership;
 use crate::{ETCD_VERSION, Result};
-use ctl::print::Format;
-use ctl::{Failure, write_out};
+use ctl::Failure;
+use ctl::print::{Format, Printer, Summary};
 use data_dir::NextRevision;
+use serde_json::json;
 use std::path::Path;
 use storage_engines::Engines;
 use support::Unsafe;
 
 pub fn run(mut cli: Cli, engines: Engines) -> Result {
+    let formats = match cli.command {
+        Command::Setup(_) | Command::Completion(_) => Format::OF_TEXT,
+        _ => Format::OF_SUMMARY,
+    };
+    let printer = Printer::new(Format::parse(&cli.global.write_out, formats)?);
     config_file::complete(&mut cli.command, engines)?;
     let owners = Ownership::before(&cli.command);
+    let result = dispatch(&cli, &printer, engines).and_then(|summary| printer.summarize(&summary));
     // A command that fails may have created files too.
-    dispatch(&cli, engines).and(owners.iter().try_for_each(Ownership::restore))
+    result.and(owners.iter().try_for_each(Ownership::restore))
 }
 
-fn dispatch(cli: &Cli, engines: Engines) -> Result {
+fn dispatch(cli: &Cli, printer: &Printer, engines: Engines) -> Result<Summary> {
     let timeout = cli.global.timeout;
     let next_revision = match cli.global.unsafe_allow.allows(Unsafe::KeepRevision) {
         true => NextRevision::Settled,
         false => NextRevision::ByLeader,
     };
-    let format = || Format::parse(&cli.global.write_out);
     match &cli.command {
-        Command::Setup(flags) => crate::setup::run(flags),
+        Command::Setup(flags) => crate::setup::run(flags).map(|()| Summary::data(())),
         Command::Defrag(flags) => defrag::run(flags, timeout, engines),
-        Command::Hashkv(flags) => hash_kv::run(flags, timeout, format()?, engines),
+        Command::Hashkv(flags) => hash_kv::run(flags, timeout, engines),
         Command::Snapshot(Snapshot::Restore(flags)) => restore::run(flags, timeout, next_revision),
-        Command::Snapshot(Snapshot::Status(flags)) => status::run(flags, timeout, format),
+        Command::Snapshot(Snapshot::Status(flags)) => status::run(flags, timeout),
         Command::Restore(flags) => point_in_time::run(flags, engines, next_revision),
-        Command::Backup(Backup::List(source)) => backup::list(source, format()?),
+        Command::Backup(Backup::List(source)) => backup::list(source),
         Command::Backup(Backup::Verify(flags)) => backup::verify(flags, engines),
-        Command::Backup(Backup::RestorePrefix(flags)) => restore_prefix::run(flags, engines),
+        Command::Backup(Backup::RestorePrefix(flags)) => restore_prefix::run(flags, printer, engines),
         Command::Backup(Backup::Init(flags)) => init::run(flags),
-        Command::Backup(Backup::Prune(flags)) => prune::run(flags),
+        Command::Backup(Backup::Prune(flags)) => prune::run(flags, printer),
         Command::Backup(Backup::Snapshot(flags)) => request_snapshot::run(flags),
         Command::Backup(Backup::Choose(flags)) => backup::choose(flags),
         Command::Member(command) => crate::member::run(command, timeout, engines),
@@ -63,8 +69,8 @@ fn dispatch(cli: &Cli, engines: Engines) -> Result {
         Command::Downgrade(flags) => downgrade::run(flags, timeout, engines),
         Command::Revert(flags) => revert::run(flags, timeout, engines),
         Command::Convert(flags) => convert::run(flags, timeout, engines),
-        Command::Passwd(flags) => passwd::run(flags, engines),
-        Command::SplitBrain(command) => split_brain::run(command, format()?),
+        Command::Passwd(flags) => passwd::run(flags, printer, engines),
+        Command::SplitBrain(command) => split_brain::run(command),
         Command::Version => {
             let (major_minor, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));
             let own = env!("CARGO_PKG_VERSION");
@@ -75,7 +81,10 @@ fn dispatch(cli: &Cli, engines: Engines) -> Result {
             if crate::cli::program_name() == "quorateutl" {
                 text += &format!("quorateutl version: {own}\n");
             }
-            write_out(text.as_bytes())
+            Ok(Summary::new(
+                text,
+                json!({"etcdutl": ETCD_VERSION, "api": major_minor, "quorateutl": own}),
+            ))
         }
         Command::Completion(flags) => completion::run(flags, engines),
     }

@@ -3,20 +3,23 @@
 use crate::Result;
 use crate::cli::Passwd;
 use crate::directory::Directory;
-use ctl::{Failure, write_out};
+use ctl::Failure;
+use ctl::print::{Printer, Summary};
+use serde_json::json;
 use std::io::IsTerminal;
 use storage_engines::Engines;
 
-pub fn run(flags: &Passwd, engines: Engines) -> Result {
+pub fn run(flags: &Passwd, printer: &Printer, engines: Engines) -> Result<Summary> {
     if let Directory::Etcd { .. } = Directory::find(&flags.data_dir, engines)? {
         let shown = flags.data_dir.display();
         return Err(Failure::error(format!(
             "{shown} is a data directory of etcd: start Quorate on it first"
         )));
     }
-    let password = ctl::new_password("root", std::io::stdin().is_terminal())?;
+    let password = ctl::new_password(printer, "root", std::io::stdin().is_terminal())?;
     let hash = auth::password::hash(&password, auth::password::COST_DEFAULT).map_err(Failure::error)?;
     startup::data_dir::request_root_password(&flags.data_dir, hash, crate::source::now_ms())
         .map_err(Failure::error)?;
-    write_out(b"Start or restart this member within an hour. It sets the password for the whole cluster, and logs the result.\n")
+    let advice = "Start or restart this member within an hour. It sets the password for the whole cluster, and logs the result.\n";
+    Ok(Summary::data(json!({"user": "root"})).with_advice(advice))
 }

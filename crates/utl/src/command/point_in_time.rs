@@ -5,11 +5,13 @@ use crate::backup_cli::PointInTime;
 use crate::engine::Engine;
 use crate::{Result, log, progress, source};
 use ctl::Failure;
+use ctl::print::Summary;
+use serde_json::json;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use storage_engines::Engines;
 
-pub fn run(flags: &PointInTime, engines: Engines, next: data_dir::NextRevision) -> Result {
+pub fn run(flags: &PointInTime, engines: Engines, next: data_dir::NextRevision) -> Result<Summary> {
     let request = source::request(&flags.source, &flags.point)?;
     match (&flags.output, flags.member.changed_flag()) {
         (None, _) => restore::check(&flags.member)?,
@@ -60,6 +62,7 @@ pub fn run(flags: &PointInTime, engines: Engines, next: data_dir::NextRevision) 
         .open(&snapshot)
         .map_err(failed)?;
     replay.write(&mut file, progress::bar).map_err(source::failure)?;
+    let revision = replay.revision();
     drop(replay);
     std::fs::rename(&snapshot, output).map_err(failed)?;
     support::fs::sync_parent(output).map_err(failed)?;
@@ -68,5 +71,7 @@ pub fn run(flags: &PointInTime, engines: Engines, next: data_dir::NextRevision) 
         "wrote snapshot",
         &[("path", &output.display().to_string())],
     );
-    Ok(())
+    Ok(Summary::data(
+        json!({"path": output.to_string_lossy(), "revision": revision}),
+    ))
 }

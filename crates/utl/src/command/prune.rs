@@ -3,11 +3,13 @@
 use crate::backup_cli::Prune;
 use crate::{Result, source};
 use archive::{Location, Object, Reader, Timeline};
-use ctl::{Failure, go, write_out};
+use ctl::print::{Printer, Summary};
+use ctl::{Failure, go};
+use serde_json::json;
 use std::fs;
 use std::path::Path;
 
-pub fn run(flags: &Prune) -> Result {
+pub fn run(flags: &Prune, printer: &Printer) -> Result<Summary> {
     let only = flags.source.timeline;
     let whole = match (flags.retention, flags.all, only) {
         (Some(_), false, _) if flags.accept_loss => {
@@ -31,17 +33,17 @@ pub fn run(flags: &Prune) -> Result {
     let others = whole.map(|timeline| other_files(&reader, timeline)).transpose()?;
     let others = others.unwrap_or_default();
     let sizes = expired.iter().map(|(_, bytes)| bytes);
-    let bytes = go::bytes(sizes.chain(others.iter().map(|(_, bytes)| bytes)).sum());
+    let size: u64 = sizes.chain(others.iter().map(|(_, bytes)| bytes)).sum();
     let objects: Vec<Object> = expired.into_iter().map(|(object, _)| object).collect();
     let paths = others.iter().map(|(path, _)| path.clone());
-    let paths = paths.chain(objects.iter().map(Object::path));
-    let paths: String = paths.map(|path| path + "\n").collect();
-    write_out(paths.as_bytes())?;
-    let count = others.len() + objects.len();
+    let paths = Vec::from_iter(paths.chain(objects.iter().map(Object::path)));
+    paths.iter().try_for_each(|path| printer.say(path))?;
+    let (count, bytes) = (paths.len(), go::bytes(size));
+    let data = json!({"objects": paths, "bytes": size, "applied": flags.apply});
     if !flags.apply {
         let text =
             format!("{count} objects with {bytes} can go. This is a preview. Add --apply to delete them.\n");
-        return write_out(text.as_bytes());
+        return Ok(Summary::new(text, data));
     }
     let failed = |error| Failure::error(format!("{error}; run the command again to continue"));
     // These go first, because the timeline is found only while it has a snapshot or a segment.
@@ -55,7 +57,10 @@ pub fn run(flags: &Prune) -> Result {
     if let (Some(timeline), Ok(Location::Directory(root))) = (whole, Location::parse(&flags.source.from)) {
         remove_folders(&root, timeline);
     }
-    write_out(format!("Deleted {count} objects with {bytes}.\n").as_bytes())
+    Ok(Summary::new(
+        format!("Deleted {count} objects with {bytes}.\n"),
+        data,
+    ))
 }
 
 /// Returns the files of a timeline that a restore does not read, with their sizes.

@@ -3,10 +3,12 @@
 use crate::backup_cli::RequestSnapshot;
 use crate::{Result, log, source};
 use archive::{Location, Target};
-use ctl::{Failure, write_out};
+use ctl::Failure;
+use ctl::print::Summary;
 use restore::{Request, format_time};
+use serde_json::json;
 
-pub fn run(flags: &RequestSnapshot) -> Result {
+pub fn run(flags: &RequestSnapshot) -> Result<Summary> {
     let reader = source::open(&flags.source)?;
     let mut request = Request::new(Target::Latest);
     request.timeline = flags.source.timeline;
@@ -26,5 +28,8 @@ pub fn run(flags: &RequestSnapshot) -> Result {
         .and_then(|location| archive::request_snapshot(&location.open()?, timeline, *newest, flags.wait))
         .map_err(Failure::error)?;
     let (revision, time) = (name.revision, format_time(name.time_ms));
-    write_out(format!("The backup has a new base snapshot of revision {revision} ({time}).\n").as_bytes())
+    Ok(Summary::new(
+        format!("The backup has a new base snapshot of revision {revision} ({time}).\n"),
+        json!({"timeline": timeline.to_string(), "revision": revision, "time": time}),
+    ))
 }

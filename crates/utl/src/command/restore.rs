@@ -7,16 +7,18 @@ use crate::directory::open_database;
 use crate::{Result, log, progress, source};
 use backup::{BboltReader, Progress, Restored};
 use ctl::Failure;
+use ctl::print::Summary;
 use data_dir::NextRevision;
 use membership::{Cluster, InitialCluster, check_urls};
 use restore::Replay;
+use serde_json::json;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use target::Target;
 
-pub fn run(flags: &Restore, timeout: Duration, next: NextRevision) -> Result {
+pub fn run(flags: &Restore, timeout: Duration, next: NextRevision) -> Result<Summary> {
     let [snapshot] = &flags.args[..] else {
         return Err(Failure::arguments(
             "snapshot restore requires exactly one argument",
@@ -43,7 +45,7 @@ fn create_member(
     skip_hash_check: bool,
     timeout: Duration,
     next: NextRevision,
-) -> Result {
+) -> Result<Summary> {
     let plan = Plan::new(flags)?;
     let fields = [
         ("path", &snapshot.display().to_string()[..]),
@@ -62,7 +64,7 @@ fn create_member(
         Ok(database) => database,
         Err(error) => return hash.finish(Err(error)),
     };
-    plan.create(|path| {
+    let summary = plan.create(|path| {
         let fill = || {
             let backend = flags
                 .storage_backend
@@ -77,11 +79,11 @@ fn create_member(
         hash.finish(fill())
     })?;
     log("info", "restored snapshot", &fields);
-    Ok(())
+    Ok(summary)
 }
 
 /// Creates the data directory of a member from a state of the continuous backup.
-pub fn from_replay(replay: Replay, flags: &NewMember, next: NextRevision) -> Result {
+pub fn from_replay(replay: Replay, flags: &NewMember, next: NextRevision) -> Result<Summary> {
     let plan = Plan::new(flags)?;
     let fields = [
         ("wal-dir", &plan.target.wal_dir.display().to_string()[..]),
@@ -93,13 +95,13 @@ pub fn from_replay(replay: Replay, flags: &NewMember, next: NextRevision) -> Res
         .member
         .rows(&replay.members(), next)
         .map_err(Failure::error)?;
-    plan.create(|path| {
+    let summary = plan.create(|path| {
         replay
             .into_store(path, flags.bump_revision, rows)
             .map_err(source::failure)
     })?;
     log("info", "restored snapshot", &fields);
-    Ok(())
+    Ok(summary)
 }
 
 fn log_bump(newest: i64, bump: u64, next: NextRevision) {
@@ -232,7 +234,7 @@ impl Plan {
     }
 
     /// Creates the store with `fill`, and a Raft log that contains only the additions of all members.
-    fn create(&self, fill: impl FnOnce(&Path) -> Result<Restored>) -> Result {
+    fn create(&self, fill: impl FnOnce(&Path) -> Result<Restored>) -> Result<Summary> {
         let restored = self.target.create(fill, |dir| {
             let created = self.member.create_log(dir, wal::Options::default());
             created.map_err(Failure::error)
@@ -257,6 +259,14 @@ impl Plan {
                 ],
             );
         }
-        Ok(())
+        Ok(Summary::data(json!({
+            "dataDir": self.target.data_dir.to_string_lossy(),
+            "walDir": self.target.wal_dir.to_string_lossy(),
+            "clusterId": self.member.cluster.id().to_string(),
+            "memberId": self.member.own.to_string(),
+            "revision": restored.revision.0,
+            "compactRevision": restored.compacted.0,
+            "keys": restored.keys,
+        })))
     }
 }

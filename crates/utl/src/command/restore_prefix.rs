@@ -6,17 +6,19 @@ use crate::backup_cli::{Connection, RestorePrefix};
 use crate::{Result, log, source};
 use bytes::Bytes;
 use client::{Client, Tls};
-use ctl::{BlockingClient, Failure, go, write_out};
+use ctl::print::{Format, Printer, Summary};
+use ctl::{BlockingClient, Failure, go};
 use model::KeyRange;
 use model::pb::etcdserverpb::RangeRequest;
 use restore_prefix::{Action, Cluster, Neighbours, Policy, Revisions, RunError};
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use storage_engines::Engines;
 use tokio::runtime::Runtime;
 
-pub fn run(flags: &RestorePrefix, engines: Engines) -> Result {
+pub fn run(flags: &RestorePrefix, printer: &Printer, engines: Engines) -> Result<Summary> {
     let [prefix] = &flags.args[..] else {
         return Err(Failure::arguments(
             "backup restore-prefix requires exactly one argument",
@@ -48,16 +50,22 @@ pub fn run(flags: &RestorePrefix, engines: Engines) -> Result {
 
     let Some(request) = request else {
         let (history, revision) = snapshot::read(flags, &range)?;
-        return restore(flags, revision, &cluster.clone(), |policy, revisions, report| {
-            restore_prefix::run_sorted(
-                &mut history.latest(),
-                &range,
-                &mut cluster,
-                policy,
-                revisions,
-                report,
-            )
-        });
+        return restore(
+            flags,
+            printer,
+            revision,
+            &cluster.clone(),
+            |policy, revisions, report| {
+                restore_prefix::run_sorted(
+                    &mut history.latest(),
+                    &range,
+                    &mut cluster,
+                    policy,
+                    revisions,
+                    report,
+                )
+            },
+        );
     };
     let temporary = source::temporary_dir(flags.temp_dir.as_deref())?;
     let replay = source::replay(&flags.source, &request, temporary.path(), engines)?;
@@ -71,6 +79,7 @@ pub fn run(flags: &RestorePrefix, engines: Engines) -> Result {
     }
     restore(
         flags,
+        printer,
         replay.revision(),
         &cluster.clone(),
         |policy, revisions, report| {
@@ -104,10 +113,11 @@ fn request(flags: &RestorePrefix) -> Result<restore::Request> {
 /// Runs `copy`, and prints what it does with the keys.
 fn restore(
     flags: &RestorePrefix,
+    printer: &Printer,
     revision: i64,
     cluster: &BlockingClient,
     mut copy: impl FnMut(Policy, &mut Revisions, &mut dyn FnMut(Action, &[u8])) -> Result<(), RunError>,
-) -> Result {
+) -> Result<Summary> {
     let policy = Policy {
         apply: flags.apply,
         overwrite: flags.overwrite,
@@ -137,11 +147,16 @@ fn restore(
             .map_err(|slip| Failure::error(format!("{slip}\nNothing was changed.")))?;
     }
     let mut counts = BTreeMap::new();
-    let mut printed = Ok(());
+    let (mut printed, mut keys) = (Ok(()), Vec::new());
     let mut report = |action: Action, key: &[u8]| {
         *counts.entry(action).or_insert(0u64) += 1;
-        if action != Action::Unchanged && printed.is_ok() {
-            printed = write_out(format!("{} {}\n", describe(action).0, go::quote(key)).as_bytes());
+        if action == Action::Unchanged || printed.is_err() {
+            return;
+        }
+        let (label, _) = describe(action);
+        match printer.format {
+            Format::Simple => printed = printer.say(format!("{label} {}", go::quote(key))),
+            _ => keys.push(json!({"key": key_file::exported_text(key), "action": label})),
         }
     };
     let copied = copy(policy, &mut revisions, &mut report).map_err(|error| {
@@ -151,13 +166,20 @@ fn restore(
     });
     let result = copied
         .and(printed)
-        .and_then(|()| summarize(&counts, revision, flags.apply));
+        .and_then(|()| say_counts(printer, &counts, revision, flags.apply));
     if revisions.bounds().is_some() {
         let prefix = Bytes::copy_from_slice(flags.args[0].as_bytes());
         let undo = cluster.undo_commands(&program(&flags.connection), &revisions, &[prefix]);
-        write_out(format!("To undo this, run:\n{undo}\n").as_bytes())?;
+        printer.say(format!("To undo this, run:\n{undo}"))?;
     }
-    result
+    result?;
+    Ok(Summary::data(json!({
+        "revision": revision,
+        "applied": flags.apply,
+        "counts": BTreeMap::from_iter(counts.iter().map(|(action, count)| (describe(*action).0, count))),
+        "keys": keys,
+        "undoChange": revisions.bounds().map(|_| revisions.to_string()),
+    })))
 }
 
 /// Returns `quoratectl` with the flags that select the same cluster and user.
@@ -199,7 +221,7 @@ fn describe(action: Action) -> (&'static str, &'static str) {
     }
 }
 
-fn summarize(counts: &BTreeMap<Action, u64>, revision: i64, is_applied: bool) -> Result {
+fn say_counts(printer: &Printer, counts: &BTreeMap<Action, u64>, revision: i64, is_applied: bool) -> Result {
     let mut text = format!("Keys compared with revision {revision} of the backup:\n");
     for (action, count) in counts {
         let (label, hint) = describe(*action);
@@ -215,7 +237,7 @@ fn summarize(counts: &BTreeMap<Action, u64>, revision: i64, is_applied: bool) ->
     } else if !counts.contains_key(&Action::Conflict) {
         text += "The changes were applied.\n";
     }
-    write_out(text.as_bytes())?;
+    printer.write_text(&text)?;
     match counts.get(&Action::Conflict) {
         None => Ok(()),
         Some(count) => Err(Failure::error(format!(

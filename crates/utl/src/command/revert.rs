@@ -3,14 +3,16 @@
 use crate::directory::{Directory, in_use, wait};
 use crate::{Result, cli, log, progress};
 use ctl::Failure;
+use ctl::print::Summary;
 use data_dir::{DataDir, Disk, Error, Options};
+use serde_json::json;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 use storage_engines::Engines;
 
-pub fn run(flags: &cli::Revert, timeout: Duration, engines: Engines) -> Result {
+pub fn run(flags: &cli::Revert, timeout: Duration, engines: Engines) -> Result<Summary> {
     if let Directory::Quorate(_) = Directory::find(&flags.data_dir, engines)? {
         check_owner(&flags.data_dir.join("member"))?;
     }
@@ -26,15 +28,19 @@ pub fn run(flags: &cli::Revert, timeout: Duration, engines: Engines) -> Result {
             reverted => reverted.map(Some).map_err(Failure::error),
         }
     })?;
-    match reverted.ok_or_else(|| in_use(&flags.data_dir))? {
+    let version = reverted.ok_or_else(|| in_use(&flags.data_dir))?;
+    let version = version.map(|version| version.major_minor());
+    match &version {
         Some(version) => log(
             "info",
             "converted the data directory; start etcd with the same flags",
-            &[("etcd-version", &version.major_minor())],
+            &[("etcd-version", version)],
         ),
         None => log("info", "the data directory already belongs to etcd", &[]),
     }
-    Ok(())
+    Ok(Summary::data(
+        json!({"changed": version.is_some(), "etcdVersion": version}),
+    ))
 }
 
 /// Rejects another user than the server's, which could not read the new files.

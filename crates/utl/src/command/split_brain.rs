@@ -2,10 +2,11 @@
 
 use clap::{Args, Subcommand, ValueHint};
 use ctl::manual::Page;
-use ctl::print::Format;
+use ctl::print::Summary;
 use ctl::print::console::printable;
-use ctl::{Failure, go, write_out};
+use ctl::{Failure, go};
 use jiff::Timestamp;
+use serde_json::{Value, json};
 use startup::{Rivals, Side};
 use std::path::PathBuf;
 
@@ -46,28 +47,47 @@ pub(crate) struct Member {
     data_dir: PathBuf,
 }
 
-pub(crate) fn run(command: &SplitBrain, format: Format) -> Result<(), Failure> {
-    if !matches!(format, Format::Simple | Format::Table) {
-        return Err(Failure::arguments("history prints only a table"));
-    }
+pub(crate) fn run(command: &SplitBrain) -> Result<Summary, Failure> {
     let now_ms = Timestamp::now().as_millisecond().unsigned_abs();
-    let text = match command {
-        SplitBrain::Show(member) => match Rivals::load(&member.data_dir).map_err(Failure::error)? {
-            Some(rivals) => {
-                describe(&rivals, now_ms)
-                    + "Run `quorateutl split-brain keep` on a member of the side that you want to keep.\n"
-            }
-            None => "This member has met no diverged member.\n".to_owned(),
-        },
+    let (rivals, advice) = match command {
+        SplitBrain::Show(member) => {
+            let advice = "Run `quorateutl split-brain keep` on a member of the side that you want to keep.\n";
+            (
+                Rivals::load(&member.data_dir).map_err(Failure::error)?,
+                advice.to_owned(),
+            )
+        }
         SplitBrain::Keep(member) => {
             let kept = startup::keep_history(&member.data_dir, now_ms).map_err(Failure::error)?;
             let rivals = kept.ok_or_else(|| Failure::error(
                 "this member has met no diverged member, so nothing was changed; use a member that reports one, or has stopped for one",
             ))?;
-            describe(&rivals, now_ms) + &next_steps(&rivals)
+            let advice = next_steps(&rivals);
+            (Some(rivals), advice)
         }
     };
-    write_out(text.as_bytes())
+    let data = json!({
+        "time": rivals.as_ref().map(|rivals| time(rivals.at_ms)),
+        "hasStopped": rivals.as_ref().is_some_and(|rivals| rivals.has_yielded),
+        "sides": Vec::from_iter(rivals.iter().flat_map(|rivals| &rivals.sides).map(side_json)),
+    });
+    let Some(rivals) = rivals else {
+        return Ok(Summary::new("This member has met no diverged member.\n", data));
+    };
+    let text = describe(&rivals, now_ms);
+    Ok(Summary::new(&text, data).with_table(text).with_advice(advice))
+}
+
+fn side_json(side: &Side) -> Value {
+    json!({
+        "members": side.members,
+        "voters": side.voters,
+        "origin": side.origin,
+        "hasLeader": side.has_leader,
+        "revision": side.revision,
+        "lastWrite": side.written_at_ms.map(time),
+        "clients": side.clients,
+    })
 }
 
 fn time(ms: u64) -> String {

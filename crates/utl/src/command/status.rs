@@ -3,10 +3,9 @@
 use super::must_exist;
 use crate::cli::Status;
 use crate::directory::open_database;
-use crate::print::Report;
-use crate::{Result, log, progress};
-use ctl::print::Format;
-use ctl::{Failure, write_out};
+use crate::{Result, log, print, progress};
+use ctl::Failure;
+use ctl::print::Summary;
 use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
@@ -14,14 +13,13 @@ use std::time::Duration;
 /// The size of a database without a checksum is a multiple of this.
 const SECTOR_BYTES: u64 = 512;
 
-pub fn run(flags: &Status, timeout: Duration, format: impl Fn() -> Result<Format>) -> Result {
+pub fn run(flags: &Status, timeout: Duration) -> Result<Summary> {
     let [path] = &flags.args[..] else {
         return Err(Failure::arguments(
             "snapshot status requires exactly one argument",
         ));
     };
     must_exist(path)?;
-    let format = format()?;
     let database = open_database(path, timeout)?;
     let wrong = database.check().map_err(Failure::error)?;
     if !wrong.is_empty() {
@@ -35,7 +33,7 @@ pub fn run(flags: &Status, timeout: Duration, format: impl Fn() -> Result<Format
     let database = database.with_progress(progress::bar("reading"));
     let status = database.status().map_err(Failure::error)?;
     drop(database);
-    write_out(&Report::Status(&status).render(format)?)
+    Ok(print::status(&status))
 }
 
 /// The structure of the database does not reveal a changed key or value.

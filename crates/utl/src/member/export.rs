@@ -5,14 +5,16 @@ use super::machine::{Machine, at};
 use super::stopped::{Stopped, has_data, read_log};
 use super::swap::{Dirs, create_dir};
 use crate::{Result, progress};
-use ctl::{Failure, write_out};
+use ctl::Failure;
+use ctl::print::Summary;
 use membership::Version;
+use serde_json::json;
 use std::fs::{self, File};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use storage_engines::Engines;
 
-pub(super) fn run(flags: &Export, machine: &Machine) -> Result {
+pub(super) fn run(flags: &Export, machine: &Machine) -> Result<Summary> {
     let [output] = &flags.args[..] else {
         return Err(Failure::arguments("member export requires exactly one argument"));
     };
@@ -30,7 +32,7 @@ pub(super) fn run(flags: &Export, machine: &Machine) -> Result {
     create_dir(&work).map_err(at(&work))?;
     let summary = export(&dirs, &work, output, machine.engines);
     let removed = fs::remove_dir_all(&work).map_err(at(&work));
-    write_out(summary?.as_bytes()).and(removed)
+    summary.and_then(|summary| removed.map(|()| summary))
 }
 
 fn select(present: &Dirs, previous: Option<&Previous>) -> Result<Dirs> {
@@ -60,7 +62,7 @@ fn select(present: &Dirs, previous: Option<&Previous>) -> Result<Dirs> {
 }
 
 /// Writes the snapshot, and returns a summary.
-fn export(dirs: &Dirs, work: &Path, output: &Path, engines: Engines) -> Result<String> {
+fn export(dirs: &Dirs, work: &Path, output: &Path, engines: Engines) -> Result<Summary> {
     let mut stopped = Stopped::open(dirs, work, engines)?;
     stopped.catch_up(&read_log(dirs)?)?;
     let (state, applied) = (&stopped.state, stopped.state.applied());
@@ -79,12 +81,11 @@ fn export(dirs: &Dirs, work: &Path, output: &Path, engines: Engines) -> Result<S
     write(&source, &unfinished).map_err(|error| Failure::error(format!("{}: {error}", output.display())))?;
     fs::rename(&unfinished, output).map_err(at(output))?;
     support::fs::sync_parent(output).map_err(at(output))?;
-    Ok(format!(
-        "Saved {dirs} as {}.\nTerm {}, index {}, revision {}.\n",
-        output.display(),
-        applied.term.0,
-        applied.index.0,
-        state.revision().0
+    let (term, index, revision) = (applied.term.0, applied.index.0, state.revision().0);
+    let path = output.to_string_lossy();
+    Ok(Summary::new(
+        format!("Saved {dirs} as {path}.\nTerm {term}, index {index}, revision {revision}.\n"),
+        json!({"path": path, "term": term, "index": index, "revision": revision}),
     ))
 }
 

@@ -28,13 +28,15 @@ pub(crate) use swap::aside_number;
 use crate::Result;
 use crate::directory::Directory;
 use cli::Member;
-use ctl::{Failure, write_out};
+use ctl::Failure;
+use ctl::print::Summary;
 use data_dir::handoff;
 use machine::Machine;
+use serde_json::json;
 use std::time::Duration;
 use storage_engines::Engines;
 
-pub(crate) fn run(command: &Member, timeout: Duration, engines: Engines) -> Result {
+pub(crate) fn run(command: &Member, timeout: Duration, engines: Engines) -> Result<Summary> {
     match command {
         Member::Restore(flags) => restore::run(flags, &Machine::load(&flags.settings, timeout, engines)?),
         Member::Export(flags) => export::run(flags, &Machine::load(&flags.settings, timeout, engines)?),
@@ -43,15 +45,17 @@ pub(crate) fn run(command: &Member, timeout: Duration, engines: Engines) -> Resu
     }
 }
 
-fn set_aside(machine: &Machine) -> Result {
-    let text = match machine.lock()?.swap(swap::Old::Keep)? {
+fn set_aside(machine: &Machine) -> Result<Summary> {
+    let aside = machine.lock()?.swap(swap::Old::Keep)?;
+    let text = match &aside {
         Some(aside) => format!("The previous data is in {aside}.\n"),
         None => format!("{} has no data to set aside.\n", machine.dirs),
     };
-    write_out(text.as_bytes())
+    let previous = aside.map(|aside| aside.data.display().to_string());
+    Ok(Summary::new(text, json!({"previousDataDir": previous})))
 }
 
-fn force(flags: &cli::Force, machine: &Machine) -> Result {
+fn force(flags: &cli::Force, machine: &Machine) -> Result<Summary> {
     let dirs = &machine.dirs;
     handoff::check_no_swap(&dirs.data).map_err(Failure::error)?;
     if let Directory::Etcd { .. } = Directory::find(&dirs.data, machine.engines)? {
@@ -66,12 +70,13 @@ fn force(flags: &cli::Force, machine: &Machine) -> Result {
     let request = startup::request_force(&dirs.data, &dirs.wal, model::Revision(revision), now_ms)
         .map_err(Failure::error)?;
     session.keep_owner(&dirs.member())?;
-    let text = format!(
+    let advice = format!(
         "At its next start, {} removes all other members and raises the revision to at least {revision}.\n\
          To cancel that, delete {}.\n\
          Next, start this member, and then add the other machines with empty data directories.\n",
         machine.config.name,
         request.display()
     );
-    write_out(text.as_bytes())
+    let data = json!({"name": machine.config.name, "minRevision": revision, "requestFile": request.to_string_lossy()});
+    Ok(Summary::data(data).with_advice(advice))
 }

@@ -11,9 +11,11 @@ use super::voters::{self, Listed, Recorded};
 use crate::backup_cli::Source;
 use crate::{Result, cli, log, progress, source};
 use backup::{BboltReader, Restored};
-use ctl::{Failure, write_out};
+use ctl::Failure;
+use ctl::print::Summary;
 use data_dir::{NewMember, NextRevision};
 use membership::{Cluster, InitialCluster};
+use serde_json::json;
 use std::fs;
 use std::path::Path;
 
@@ -29,7 +31,7 @@ enum State {
     Backup(Box<restore::Replay>),
 }
 
-pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
+pub(super) fn run(flags: &Restore, machine: &Machine) -> Result<Summary> {
     let origin = origin(flags, machine)?;
     let listed = listed_voters(flags, &machine.config)?;
     let session = machine.lock()?;
@@ -61,21 +63,28 @@ pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
     let aside = session.swap(evidence.unused.map_or(Old::Keep, |_| Old::Discard))?;
 
     let name = &machine.config.name;
-    let mut lines = vec![
-        format!(
-            "Restored {name} from revision {revision}. Keys: {}.",
-            restored.keys
-        ),
-        format!("The cluster continues at revision {}.", restored.revision.0),
-        format!("Its voters are {voters}."),
-        users,
-    ];
+    let aside = aside.or_else(|| machine.dirs.previous().ok()?.into_iter().next());
+    let (keys, next) = (restored.keys, restored.revision.0);
+    let text = format!(
+        "Restored {name} from revision {revision}. Keys: {keys}.\nThe cluster continues at revision {next}.\n\
+         Its voters are {voters}.\n"
+    );
+    let data = json!({
+        "name": name,
+        "fromRevision": revision,
+        "revision": next,
+        "keys": keys,
+        "initialCluster": voters.to_string(),
+        "plan": plan.to_string(),
+        "previousDataDir": aside.as_ref().map(|aside| aside.data.to_string_lossy()),
+    });
+    let mut lines = vec![users];
     if voters != listed {
         let note = "That differs from this member's initial-cluster, which lists a machine that has left the cluster. If \
                     you want other voters, repeat this command with --initial-cluster.";
         lines.push(note.to_owned());
     }
-    match aside.or_else(|| machine.dirs.previous().ok()?.into_iter().next()) {
+    match aside {
         Some(aside) => lines.push(format!("The previous data is in {aside}.")),
         None if session.is_roots() => lines.push(format!(
             "The files belong to root. If the member runs as another user, run chown -R on {}.",
@@ -84,7 +93,7 @@ pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
         None => {}
     }
     lines.push(next_steps(flags, name, &voters, plan, voters != listed));
-    write_out(lines.join("\n").as_bytes())
+    Ok(Summary::new(text, data).with_advice(lines.join("\n")))
 }
 
 fn destination<'a>(flags: &'a Restore, machine: &'a Machine) -> Option<&'a str> {

@@ -4,14 +4,14 @@ use crate::command::args::none;
 use crate::context::Context;
 use crate::exit::Result;
 use crate::manual::Page;
-use crate::output::print_line;
-use crate::print::Report;
+use crate::print::{Report, Summary};
 use clap::Subcommand;
 use client::Client;
 use client::pb::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest, AuthUserGrantRoleRequest,
 };
 use model::Rejection;
+use serde_json::json;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[
     Page {
@@ -58,7 +58,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
         Command::Enable { args } => {
             none(&args, "auth enable command does not accept any arguments")?;
             enable(&context.client().await?).await?;
-            print_line("Authentication Enabled")
+            context.summarize(Summary::new("Authentication Enabled\n", json!({"enabled": true})))
         }
         Command::Disable { args } => {
             none(&args, "auth disable command does not accept any arguments")?;
@@ -67,7 +67,10 @@ pub async fn run(context: &Context, command: Command) -> Result {
                 .await?
                 .auth_disable(AuthDisableRequest {})
                 .await?;
-            print_line("Authentication Disabled")
+            context.summarize(Summary::new(
+                "Authentication Disabled\n",
+                json!({"enabled": false}),
+            ))
         }
         Command::Status { args } => {
             none(&args, "auth status command does not accept any arguments")?;

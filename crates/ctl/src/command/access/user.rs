@@ -5,8 +5,7 @@ use crate::command::args::{none, single};
 use crate::context::{Context, ask_password};
 use crate::exit::{Failure, Result, report};
 use crate::manual::Page;
-use crate::output::print_line;
-use crate::print::Report;
+use crate::print::{Printer, Report};
 use clap::{ArgAction, Subcommand};
 use client::pb::authpb::UserAddOptions;
 use client::pb::etcdserverpb::{
@@ -143,7 +142,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
                 Some(("", _)) => return Err(Failure::arguments("empty user name is not allowed")),
                 Some((_, "")) => return Err(Failure::arguments(EMPTY_PASSWORD)),
                 Some((name, password)) => (name, password.to_owned()),
-                None => (user.as_str(), new_password(user, interactive)?),
+                None => (user.as_str(), new_password(&context.printer, user, interactive)?),
             };
             let request = AuthUserAddRequest {
                 name: name.to_owned(),
@@ -181,7 +180,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
             let name = single(&args, "user passwd command requires user name as its argument")?;
             let request = AuthUserChangePasswordRequest {
                 name: name.clone(),
-                password: new_password(name, interactive)?,
+                password: new_password(&context.printer, name, interactive)?,
                 ..Default::default()
             };
             let client = connect().await?;
@@ -229,14 +228,11 @@ async fn get(context: &Context, name: &str, detail: bool) -> Result {
     if !detail {
         return context.print(Report::UserGet(name, &response));
     }
-    print_line(format!("User: {name}"))?;
+    let mut roles = Vec::new();
     for role in &response.roles {
-        print_line("")?;
-        let request = AuthRoleGetRequest { role: role.clone() };
-        let response = client.role_get(request).await?;
-        context.print(Report::RoleGet(role, &response))?;
+        roles.push(client.role_get(AuthRoleGetRequest { role: role.clone() }).await?);
     }
-    Ok(())
+    context.print(Report::UserDetail(name, &response, &roles))
 }
 
 fn user_and_role(args: Vec<String>, usage: &str) -> Result<[String; 2]> {
@@ -244,7 +240,7 @@ fn user_and_role(args: Vec<String>, usage: &str) -> Result<[String; 2]> {
 }
 
 /// Prompts for a password twice on the terminal, or reads a line from standard input.
-pub fn new_password(name: &str, interactive: bool) -> Result<String, report::Failure> {
+pub fn new_password(printer: &Printer, name: &str, interactive: bool) -> Result<String, report::Failure> {
     if !interactive {
         let mut line = String::new();
         std::io::stdin()
@@ -255,11 +251,14 @@ pub fn new_password(name: &str, interactive: bool) -> Result<String, report::Fai
             password => Ok(password.to_owned()),
         };
     }
-    let password = ask_password(&format!("Password of {name}: "))?;
+    let password = ask_password(printer, &format!("Password of {name}: "))?;
     if password.is_empty() {
         return Err(report::Failure::arguments(EMPTY_PASSWORD));
     }
-    let again = ask_password(&format!("Type password of {name} again for confirmation: "))?;
+    let again = ask_password(
+        printer,
+        &format!("Type password of {name} again for confirmation: "),
+    )?;
     match password == again {
         true => Ok(password),
         false => Err(report::Failure::arguments("given passwords are different")),

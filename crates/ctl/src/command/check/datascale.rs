@@ -4,12 +4,13 @@ use crate::command::check;
 use crate::completion::words;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use crate::output::print_line;
+use crate::print::Summary;
 use crate::progress;
 use bytes::Bytes;
 use clap::Args;
 use client::Client;
 use client::pb::etcdserverpb::PutRequest;
+use serde_json::json;
 use std::cell::{Cell, RefCell};
 
 #[derive(Args, Debug)]
@@ -50,7 +51,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     check::is_unused(&clients[0], &prefix).await?;
     let endpoint = &context.endpoints[0];
     let before = memory(context, endpoint, "before").await?;
-    print_line(format!(
+    context.say(format!(
         "Start data scale check for work load [{keys} key-value pairs, {} bytes per key-value, {clients_count} \
          concurrent clients].",
         KEY_LEN + VALUE_LEN
@@ -69,14 +70,25 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         progress::clear();
     }
     let after = memory(context, endpoint, "after").await?;
-    check::clean_up(&clients[0], &prefix, flags.auto_compact, flags.auto_defrag).await?;
+    check::clean_up(
+        context,
+        &clients[0],
+        &prefix,
+        flags.auto_compact,
+        flags.auto_defrag,
+    )
+    .await?;
     let errors = errors.into_inner();
     if !errors.is_empty() {
-        check::report_errors(errors)?;
+        check::report_errors(context, errors)?;
         return Err(Failure::silent(1));
     }
     let used = (after - before) / f64::from(1 << 20);
-    print_line(format!("PASS: Approximate system memory used : {used:.2} MB."))
+    let text = format!("PASS: Approximate system memory used : {used:.2} MB.\n");
+    context.summarize(Summary::new(
+        text,
+        json!({"keys": keys, "memory_bytes": (after - before) as i64}),
+    ))
 }
 
 async fn write(
@@ -113,10 +125,10 @@ async fn write(
 async fn memory(context: &Context, endpoint: &str, when: &str) -> Result<f64> {
     match metric(context, endpoint).await {
         Ok(Some(bytes)) if bytes > 0.0 => return Ok(bytes),
-        Ok(_) => print_line(format!("could not find: {METRIC}"))?,
-        Err(error) => print_line(format!("fetch error: {error}"))?,
+        Ok(_) => context.say(format!("could not find: {METRIC}"))?,
+        Err(error) => context.say(format!("fetch error: {error}"))?,
     }
-    print_line(format!(
+    context.say(format!(
         "FAIL: Could not read {METRIC} {when} the put operations."
     ))?;
     Err(Failure::silent(1))

@@ -8,7 +8,6 @@ use crate::exit::{Failure, Result};
 use crate::go::quote;
 use crate::grammar::ctl_name;
 use crate::manual::Page;
-use crate::output::print_line;
 use bytes::Bytes;
 use clap::Subcommand;
 use client::Client;
@@ -77,7 +76,13 @@ pub(super) async fn is_unused(client: &Client, prefix: &Bytes) -> Result {
 }
 
 /// Deletes the keys of the test. Then compacts and defragments if the flags request it.
-pub(super) async fn clean_up(client: &Client, prefix: &Bytes, compact: bool, defragment: bool) -> Result {
+pub(super) async fn clean_up(
+    context: &Context,
+    client: &Client,
+    prefix: &Bytes,
+    compact: bool,
+    defragment: bool,
+) -> Result {
     let request = DeleteRangeRequest {
         key: prefix.clone(),
         range_end: prefix_end(prefix),
@@ -86,26 +91,26 @@ pub(super) async fn clean_up(client: &Client, prefix: &Bytes, compact: bool, def
     let deleted = match client.delete_range(request).await {
         Ok(deleted) => revision(&deleted.header),
         Err(error) => {
-            print_line(format!(
+            context.say(format!(
                 "FAIL: Cleanup failed during key deletion: ERROR({error})"
             ))?;
             return Err(Failure::silent(1));
         }
     };
     if compact {
-        print_line(format!("Compacting with revision {deleted}"))?;
+        context.say(format!("Compacting with revision {deleted}"))?;
         let request = CompactionRequest {
             revision: deleted,
             physical: true,
         };
         client.compact(request).await?;
-        print_line(format!("Compacted with revision {deleted}"))?;
+        context.say(format!("Compacted with revision {deleted}"))?;
     }
     if defragment {
         for endpoint in client.endpoints() {
-            print_line(format!("Defragmenting {}", quote(endpoint.as_bytes())))?;
+            context.say(format!("Defragmenting {}", quote(endpoint.as_bytes())))?;
             client.defragment(DefragmentRequest {}).await?;
-            print_line(format!("Defragmented {}", quote(endpoint.as_bytes())))?;
+            context.say(format!("Defragmented {}", quote(endpoint.as_bytes())))?;
         }
     }
     Ok(())
@@ -121,11 +126,11 @@ pub(super) fn key(prefix: &Bytes, number: u32, len: usize) -> Bytes {
 }
 
 /// Prints how often each error occurred.
-pub(super) fn report_errors(mut errors: Vec<String>) -> Result {
-    print_line("FAIL: too many errors")?;
+pub(super) fn report_errors(context: &Context, mut errors: Vec<String>) -> Result {
+    context.say("FAIL: too many errors")?;
     errors.sort();
     for same in errors.chunk_by(|one, other| one == other) {
-        print_line(format!("FAIL: ERROR({}) -> {}", same[0], same.len()))?;
+        context.say(format!("FAIL: ERROR({}) -> {}", same[0], same.len()))?;
     }
     Ok(())
 }

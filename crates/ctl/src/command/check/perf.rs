@@ -4,12 +4,13 @@ use crate::command::check;
 use crate::completion::words;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use crate::output::print_line;
+use crate::print::Summary;
 use crate::progress;
 use bytes::Bytes;
 use clap::Args;
 use client::Client;
 use client::pb::etcdserverpb::PutRequest;
+use serde_json::json;
 use std::cell::RefCell;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -86,8 +87,8 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         progress::clear();
     }
     let elapsed = begin.elapsed();
-    check::clean_up(client, &prefix, flags.auto_compact, flags.auto_defrag).await?;
-    evaluate(results.into_inner(), &load, elapsed)
+    check::clean_up(context, client, &prefix, flags.auto_compact, flags.auto_defrag).await?;
+    evaluate(context, results.into_inner(), &load, elapsed)
 }
 
 /// Redraws a progress bar. Never returns. Draws nothing if standard error is not a terminal.
@@ -156,7 +157,7 @@ struct Results {
     errors: Vec<String>,
 }
 
-fn evaluate(results: Results, load: &Load, elapsed: Duration) -> Result {
+fn evaluate(context: &Context, results: Results, load: &Load, elapsed: Duration) -> Result {
     let count = results.seconds.len() as f64;
     let rate = count / elapsed.as_secs_f64();
     let slowest = results.seconds.iter().copied().fold(0.0, f64::max);
@@ -167,14 +168,14 @@ fn evaluate(results: Results, load: &Load, elapsed: Duration) -> Result {
         .map(|seconds| (seconds - mean).powi(2))
         .sum::<f64>();
     let deviation = (squares / count.max(1.0)).sqrt();
-    let mut passed = true;
-    if !results.errors.is_empty() {
-        check::report_errors(results.errors)?;
-        passed = false;
+    let errors = results.errors.len();
+    let mut passed = errors == 0;
+    if !passed {
+        check::report_errors(context, results.errors)?;
     }
     let mut check = |ok: bool, good: String, bad: String| {
         passed &= ok;
-        print_line(if ok { good } else { bad })
+        context.say(if ok { good } else { bad })
     };
     let whole = rate as u64 + 1;
     check(
@@ -192,10 +193,17 @@ fn evaluate(results: Results, load: &Load, elapsed: Duration) -> Result {
         format!("PASS: Stddev is {deviation:.6}s"),
         format!("Stddev too high: {deviation:.6}s"),
     )?;
+    let data = json!({
+        "passed": passed,
+        "writes_per_second": whole,
+        "slowest_seconds": slowest,
+        "stddev_seconds": deviation,
+        "errors": errors,
+    });
+    context.summarize(Summary::new(if passed { "PASS\n" } else { "FAIL\n" }, data))?;
     match passed {
-        true => print_line("PASS"),
+        true => Ok(()),
         false => {
-            print_line("FAIL")?;
             print_error!(
                 "The cluster is too slow for this load: it needs {} writes/s, each within {SLOWEST_MAX} s, with a standard \
                  deviation of at most {DEVIATION_MAX} s. The usual cause is a slow disk, see the metric \

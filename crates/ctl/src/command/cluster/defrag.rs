@@ -5,10 +5,11 @@ use crate::context::{Context, Purpose};
 use crate::exit::{Failure, Result};
 use crate::go::format_duration;
 use crate::manual::Page;
-use crate::output::print_line;
+use crate::print::Summary;
 use crate::progress;
 use clap::Args;
 use client::pb::etcdserverpb::DefragmentRequest;
+use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
 /// Documentation of the command.
@@ -31,7 +32,7 @@ pub struct Flags {
 }
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
-    let mut failed = false;
+    let (mut failed, mut results) = (false, Vec::new());
     let endpoints = context.endpoints(flags.cluster).await?;
     for (number, endpoint) in (1..).zip(&endpoints) {
         // A member does not report how far it is.
@@ -45,17 +46,19 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             Err(error) => Err(error),
         };
         let took = format_duration(begin.elapsed());
-        match result {
-            Ok(_) => print_line(format!(
+        let error = result.err().map(|error| reason(&error));
+        match &error {
+            None => context.say(format!(
                 "Finished defragmenting etcd member[{endpoint}]. took {took}"
             ))?,
-            Err(error) => {
-                let reason = reason(&error);
+            Some(reason) => {
                 print_error!("Failed to defragment etcd member[{endpoint}]. took {took}. ({reason})");
                 failed = true;
             }
         }
+        results.push(json!({"endpoint": endpoint, "took": took, "error": error}));
     }
+    context.summarize(Summary::data(results))?;
     match failed {
         true => Err(Failure::silent(1)),
         false => Ok(()),

@@ -7,7 +7,6 @@ use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::go::quote;
 use crate::manual::Page;
-use crate::output::print_line;
 use crate::print::{Format, Report};
 use clap::Subcommand;
 use client::pb::etcdserverpb::{
@@ -119,7 +118,8 @@ pub async fn run(context: &Context, command: Command) -> Result {
             let client = context.status_client().await?;
             let response = client.member_list(request).await?;
             context.print(Report::MemberList(&response))?;
-            super::replica_lags::print(context, &client, &response.members).await
+            super::replica_lags::print(context, &client, &response.members).await;
+            Ok(())
         }
         Command::Promote { args } => {
             let id = resolve(context, single(&args, NO_ID)?).await?;
@@ -157,16 +157,16 @@ async fn add(context: &Context, args: &[String], peer_urls: &str, is_learner: bo
     let response = context.client().await?.member_add(request).await?;
     context.print(Report::MemberAdd(&response))?;
     if context.printer.format == Format::Simple {
-        print_line(format!("\nETCD_NAME={}", quote(name.as_bytes())))?;
-        print_line(format!(
+        context.say(format!("\nETCD_NAME={}", quote(name.as_bytes())))?;
+        context.say(format!(
             "ETCD_INITIAL_CLUSTER={}",
             quote(initial_cluster(name, &response).as_bytes())
         ))?;
-        print_line(format!(
+        context.say(format!(
             "ETCD_INITIAL_ADVERTISE_PEER_URLS={}",
             quote(peer_urls.as_bytes())
         ))?;
-        print_line("ETCD_INITIAL_CLUSTER_STATE=\"existing\"")?;
+        context.say("ETCD_INITIAL_CLUSTER_STATE=\"existing\"")?;
     }
     Ok(())
 }

@@ -1,8 +1,6 @@
 //! The state of the replicas, for `member list` and `member promote`.
 
 use crate::context::Context;
-use crate::exit::Result;
-use crate::output::print_line;
 use crate::print::Format;
 use client::pb::etcdserverpb::{Member, MemberListRequest, StatusRequest};
 use client::pb::quorate::console::v1::ReplicaStatus;
@@ -15,14 +13,13 @@ use tokio::time::timeout;
 /// Time for which the list may wait for the lags. A member waits a second for another one.
 const TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Prints a line for each replica, and for each learner that is lost. Scripts read the simple format, so its lines go to
+/// Prints a line for each replica, and for each learner that is lost. Scripts read the list, so these lines go to
 /// standard error.
-pub async fn print(context: &Context, client: &Client, members: &[Member]) -> Result {
+pub async fn print(context: &Context, client: &Client, members: &[Member]) {
     let has_started = |member: &&Member| member.is_learner && !member.client_urls.is_empty();
     let learners = Vec::from_iter(members.iter().filter(has_started));
-    let format = context.printer.format;
-    if learners.is_empty() || !matches!(format, Format::Simple | Format::Table) {
-        return Ok(());
+    if learners.is_empty() || !matches!(context.printer.format, Format::Simple | Format::Table) {
+        return;
     }
     let urls = learners
         .iter()
@@ -41,12 +38,8 @@ pub async fn print(context: &Context, client: &Client, members: &[Member]) -> Re
             (None, Some(Fault::Silent)) => format!("Learner {name} does not respond at its client URLs."),
             (None, None) => continue,
         };
-        match format {
-            Format::Table => print_line(line)?,
-            _ => print_error!("{line}"),
-        }
+        print_error!("{line}");
     }
-    Ok(())
 }
 
 /// Warns if the learner that is about to be promoted is a replica, or is lost.

@@ -5,10 +5,12 @@ use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::go::{bytes, format_duration, io_error};
 use crate::manual::Page;
-use crate::output::{log, print_line};
+use crate::output::log;
+use crate::print::Summary;
 use crate::progress;
 use clap::Subcommand;
 use futures::StreamExt;
+use serde_json::json;
 use std::cell::Cell;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -55,11 +57,11 @@ pub async fn run(context: &Context, Command::Save { args }: Command) -> Result {
         _ = std::fs::remove_file(&part);
     }
     let version = saved.map_err(Failure::into_interrupted)?;
-    print_line(format!("Snapshot saved at {path}"))?;
-    match &*version {
-        "" => Ok(()),
-        version => print_line(format!("Server version {version}")),
+    let mut text = format!("Snapshot saved at {path}\n");
+    if !version.is_empty() {
+        text += &format!("Server version {version}\n");
     }
+    context.summarize(Summary::new(text, json!({"path": path, "version": version})))
 }
 
 /// Receives the snapshot into a file beside the target and renames it once it is complete and on disk.

@@ -5,16 +5,14 @@ use super::sides;
 use crate::command::args::none;
 use crate::command::console;
 use crate::context::Context;
-use crate::exit::{Failure, Result};
+use crate::exit::Result;
 use crate::manual::Page;
-use crate::output::{write_out, write_styled};
-use crate::print::console::{json, with_field};
-use crate::print::{Format, age, top};
+use crate::print::console::json;
+use crate::print::{Format, Summary, age, top};
 use crate::{advice, go};
 use clap::Args;
 use client::pb::quorate::console::v1::{OverviewRequest, OverviewResponse};
 use futures::future::OptionFuture;
-use std::io::IsTerminal;
 use std::time::Duration;
 
 /// Documentation of the command.
@@ -55,15 +53,10 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     /// Shorter intervals would only measure this command.
     const INTERVAL_MIN: Duration = Duration::from_millis(100);
     none(&flags.args, "top command accepts no arguments")?;
-    let is_terminal = std::io::stdout().is_terminal();
+    let is_terminal = crate::output::is_terminal();
     let count = flags.count.unwrap_or(u64::from(!is_terminal));
     let interval = flags.interval.max(INTERVAL_MIN);
-    let format = context.printer.format;
-    if !matches!(format, Format::Simple | Format::Json) {
-        return Err(Failure::feature(
-            "this command supports only the output formats simple and json",
-        ));
-    }
+    let (printer, format) = (context.printer, context.printer.format);
     // Before the first response, or the rates would count these requests.
     let compare_sides = async {
         Ok(match format {
@@ -85,33 +78,34 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             // A person keeps watching until the cluster returns. A script gets the error.
             (Err(error), Some((old, loaded_ms))) if is_terminal && count == 0 && format == Format::Simple => {
                 let notice = age::old_overview(*loaded_ms, age::now_ms(), &advice::plain(&error));
-                write_styled(CLEAR.as_bytes())?;
-                write_out(format!("{notice}{}", top::render(old, None)).as_bytes())?;
+                printer.draw(CLEAR)?;
+                printer.write_text(&(notice + &top::render(old, None)))?;
                 tokio::time::sleep(interval).await;
                 continue;
             }
             (Err(error), _) => return Err(console::failure(error)),
         };
         if format == Format::Json {
-            let mut document = json("OverviewResponse", &overview)?;
-            match &load {
-                Some(Ok(load)) => document = with_field(&document, "load", &json("LoadResponse", load)?)?,
-                Some(Err(reason)) => print_error!("{reason}"),
-                None => {}
+            let overview = json("OverviewResponse", &overview)?;
+            if let Some(Err(reason)) = &load {
+                print_error!("{reason}");
             }
-            write_out(&document)?;
+            context.summarize(match &load {
+                Some(Ok(load)) => Summary::data(overview.with_field("load", &json("LoadResponse", load)?)?),
+                _ => Summary::data(overview),
+            })?;
             shown += 1;
         } else if before.is_some() || is_terminal {
             // Without a terminal, the first output waits for the rates.
             let clear = if is_terminal { CLEAR } else { "" };
             let mut text = top::render(&overview, before.as_ref().map(|(before, _)| before));
             text.extend(load.map(|load| flags.rankings.render(&load, &overview)));
-            write_styled(clear.as_bytes())?;
+            printer.draw(clear)?;
             // First, because the advice below it knows only one side.
             if let Some(warning) = &split_brain {
-                write_out(format!("CRITICAL: {warning}\n\n").as_bytes())?;
+                printer.say(format!("CRITICAL: {warning}\n"))?;
             }
-            write_out(text.as_bytes())?;
+            printer.write_text(&text)?;
             shown += 1;
         }
         if count > 0 && shown >= count {

@@ -6,8 +6,7 @@ use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::grammar::{TTL_FORMS, ttl_with_unit};
 use crate::manual::Page;
-use crate::output::print_line;
-use crate::print::{self, Format, Report};
+use crate::print::{self, Report};
 use clap::Subcommand;
 use client::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
@@ -209,9 +208,7 @@ async fn keep_alive(context: &Context, id: i64, once: bool) -> Result {
         was_renewed = true;
         context.print(Report::KeepAlive(&response))?;
     }
-    if context.printer.format == Format::Simple {
-        print_line(format!("lease {id:016x} expired or revoked."))?;
-    }
+    context.say(format!("lease {id:016x} expired or revoked."))?;
     match was_renewed {
         true => Err(Failure::error("the lease is lost, and its keys with it")),
         false => Err(Failure::connection(model::Rejection::LeaseNotFound)),

@@ -7,10 +7,9 @@ use crate::context::Context;
 use crate::exit::Result;
 use crate::grammar::parse_int;
 use crate::manual::Page;
-use crate::output::write_out;
-use crate::print::Format;
 use crate::print::attribution::{is_blocker, is_confirmed, locks};
-use crate::print::console::{json, with_field};
+use crate::print::console::json;
+use crate::print::{Format, Summary};
 use crate::web::Plain;
 use clap::Args;
 use client::pb::quorate::console::v1::{LockQueue, LocksRequest, LocksResponse};
@@ -74,11 +73,8 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let is_supported = owners.is_some();
     let owners = owners.unwrap_or_default();
     if context.printer.format == Format::Json {
-        write_out(&with_field(
-            &json("LocksResponse", &whole)?,
-            "owners",
-            &json("OwnersResponse", &owners)?,
-        )?)?;
+        let (whole, owners) = (json("LocksResponse", &whole)?, json("OwnersResponse", &owners)?);
+        context.summarize(Summary::data(whole.with_field("owners", &owners)?))?;
     } else {
         console::print(context, "LocksResponse", &whole, || {
             Ok(locks(&whole.locks, &owners))

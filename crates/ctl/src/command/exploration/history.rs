@@ -8,10 +8,9 @@ use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::grammar::parse_int;
 use crate::manual::Page;
-use crate::output::write_out;
-use crate::print::Format;
 use crate::print::attribution::author;
-use crate::print::console::{json, timed_change, with_field};
+use crate::print::console::{json, timed_change};
+use crate::print::{Format, Summary};
 use clap::Args;
 use client::pb::quorate::attribution::v1::{
     Author, AuthorsRequest, AuthorsResponse, KeyRevision, WatchersRequest,
@@ -20,7 +19,6 @@ use client::pb::quorate::console::v1::{Change, HistoryRequest, HistoryResponse, 
 use client::{Client, kv};
 use futures::StreamExt;
 use std::ffi::OsString;
-use std::io::IsTerminal;
 
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -107,7 +105,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             break;
         }
     }
-    let is_terminal = std::io::stdout().is_terminal();
+    let is_terminal = crate::output::is_terminal();
     let is_json = context.printer.format == Format::Json;
     let mut authors = None;
     if flags.users || is_terminal && !is_json {
@@ -119,11 +117,8 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     match authors {
         Some(authors) if is_json => {
             let history = json("HistoryResponse", &whole)?;
-            write_out(&with_field(
-                &history,
-                "attribution",
-                &json("AuthorsResponse", &authors)?,
-            )?)?;
+            let authors = json("AuthorsResponse", &authors)?;
+            context.summarize(Summary::data(history.with_field("attribution", &authors)?))?;
         }
         authors => console::print(context, "HistoryResponse", &whole, || {
             let has_times = flags.times || flags.users || is_terminal;

@@ -14,7 +14,6 @@ use client::pb::quorate::console::v1::search_request::Target;
 use client::pb::quorate::console::v1::{SearchRequest, SearchResponse};
 use futures::StreamExt;
 use std::ffi::OsString;
-use std::io::IsTerminal;
 
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -94,10 +93,10 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     if progress::is_visible() {
         progress::clear();
     }
-    let highlight = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
+    let highlight = crate::output::is_terminal() && std::env::var_os("NO_COLOR").is_none();
     console::print(context, "SearchResponse", &whole, || {
         let lines = whole.matches.iter().map(|found| search_match(found, highlight));
-        crate::output::write_styled(lines.collect::<Result<String, _>>()?.as_bytes())?;
+        context.printer.draw(&lines.collect::<Result<String, _>>()?)?;
         Ok(String::new())
     })?;
     console::note(whole.restricted, !whole.cursor.is_empty());

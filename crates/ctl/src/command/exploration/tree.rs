@@ -11,7 +11,6 @@ use clap::Args;
 use client::Client;
 use client::pb::quorate::console::v1::{TreeRequest, TreeResponse};
 use std::ffi::OsString;
-use std::io::IsTerminal;
 
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -54,7 +53,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             "Sizes with ~ are estimates from a sample of the keys. A longer prefix gives exact ones."
         );
     }
-    if std::io::stdout().is_terminal() {
+    if crate::output::is_terminal() {
         print_error!("These sizes leave out old revisions. `quoratectl du` includes them.");
     }
     console::note(response.restricted, !response.cursor.is_empty());

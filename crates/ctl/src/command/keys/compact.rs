@@ -4,9 +4,10 @@ use crate::command::args::{number_error, single};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
-use crate::output::print_line;
+use crate::print::Summary;
 use clap::Args;
 use client::pb::etcdserverpb::CompactionRequest;
+use serde_json::json;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
     path: "compaction",
@@ -38,5 +39,8 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         physical: flags.physical,
     };
     context.client().await?.compact(request).await?;
-    print_line(format!("compacted revision {revision}"))
+    context.summarize(Summary::new(
+        format!("compacted revision {revision}\n"),
+        json!({"compact_revision": revision}),
+    ))
 }

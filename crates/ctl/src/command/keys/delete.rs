@@ -12,7 +12,6 @@ use clap::Args;
 use client::pb::etcdserverpb::DeleteRangeRequest;
 use restore_prefix::Revisions;
 use std::ffi::{OsStr, OsString};
-use std::io::IsTerminal;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
     path: "del",
@@ -73,7 +72,7 @@ pub async fn run(context: &Context, mut flags: Flags) -> Result {
         }
     };
     let result = response.and_then(|response| context.print(Report::Delete(&response)));
-    if revisions.bounds().is_some() && std::io::stdout().is_terminal() {
+    if revisions.bounds().is_some() && crate::output::is_terminal() {
         let undo = crate::undo::commands(&client, &context.program, &revisions, &[prefix]).await;
         print_error!("To undo this, run:\n{undo}");
     }

@@ -108,7 +108,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         value_only: flags.print_value_only,
         ..context.printer
     };
-    crate::output::write_out(&printer.render_for_stdout(&Report::Get(&response))?)
+    Ok(printer.print(&Report::Get(&response))?)
 }
 
 async fn streamed(client: &client::Client, request: RangeRequest) -> Result<RangeResponse> {

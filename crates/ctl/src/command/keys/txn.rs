@@ -5,7 +5,6 @@ use crate::context::Context;
 use crate::exit::report::{Failure, Result};
 use crate::go::{quote, scan_quoted, unquote};
 use crate::manual::Page;
-use crate::output::print_line;
 use crate::print::Report;
 use clap::{Args, FromArgMatches, Subcommand};
 use client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -40,7 +39,7 @@ pub async fn run(context: &Context, flags: Flags) -> crate::exit::Result {
     crate::command::args::none(&flags.args, "txn command does not accept argument")?;
     let client = context.client_without_timeout().await?;
     let prompt = |text: &str| match flags.interactive {
-        true => Ok(print_line(text)?),
+        true => context.printer.say(text),
         false => Ok(()),
     };
     let request = read_request(&mut std::io::stdin().lock(), flags.interactive, prompt)?;

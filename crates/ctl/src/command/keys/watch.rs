@@ -9,7 +9,6 @@ use crate::exit::{Failure, Result};
 use crate::go::quote;
 use crate::grammar::parse_int;
 use crate::manual::Page;
-use crate::output::{print_line, write_out};
 use crate::print::{Printer, Report};
 use bytes::Bytes;
 use clap::{Args, FromArgMatches};
@@ -194,9 +193,9 @@ async fn follow(
             Ok(Some(response)) if response.created => _ = connected.send_replace(true),
             Ok(Some(response)) => {
                 if response.events.is_empty() {
-                    print_line(format!("progress notify: {}", revision(&response.header)))?;
+                    printer.say(format!("progress notify: {}", revision(&response.header)))?;
                 }
-                write_out(&printer.render_for_stdout(&Report::Watch(&response))?)?;
+                printer.print(&Report::Watch(&response))?;
                 if !command.is_empty() {
                     run_for_events(&command, passes_input, &response).await?;
                 }
@@ -204,7 +203,7 @@ async fn follow(
             Err(error) => {
                 print_error!("watch was canceled ({error})");
                 if let client::Error::WatchEnded(response) = error {
-                    write_out(&printer.render(&Report::Watch(&response))?)?;
+                    printer.print(&Report::Watch(&response))?;
                 }
                 return Ok(());
             }

@@ -8,7 +8,7 @@ use crate::context::{Context, credentials, identity, revision};
 use crate::exit::{Failure, Result};
 use crate::grammar::{parse_int, parse_size};
 use crate::manual::Page;
-use crate::output::print_line;
+use crate::print::Summary;
 use bytes::Bytes;
 use clap::{ArgAction, Args, ValueHint};
 use client::kv::{self, prefix_end};
@@ -101,6 +101,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         ..Default::default()
     });
     let credentials = credentials(
+        &context.printer,
         &flags.dest_user,
         &flags.dest_password,
         "",
@@ -138,7 +139,8 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let reporting = async {
         loop {
             tokio::time::sleep(REPORT).await;
-            if let Err(failure) = print_line(mirror.total.get()) {
+            let total = mirror.total.get();
+            if let Err(failure) = context.summarize(Summary::new(format!("{total}\n"), total)) {
                 return failure;
             }
         }

@@ -1,8 +1,10 @@
 //! `migrate check`: conditions for replacing the members of an etcd cluster one by one.
 
 use super::ClusterState;
+use crate::context::Context;
 use crate::exit::{Failure, Result};
-use crate::output::print_line;
+use crate::print::Summary;
+use serde_json::json;
 use std::ops::RangeInclusive;
 
 /// Versions whose members can be in one cluster with ours.
@@ -18,33 +20,34 @@ pub enum Outcome {
     Blocked,
 }
 
-/// Prints the result of each check.
-pub fn report(cluster: &ClusterState) -> Result {
-    let findings = check(cluster);
-    for (outcome, text) in &findings {
-        let word = match outcome {
+/// What is left to the operator, because the API does not show a member's flags and files.
+const NEXT: [&str; 3] = [
+    "on each member's machine, check its flags, files and certificates: quorate check --pid \"$(pidof etcd)\"",
+    "change backup jobs that copy member/snap/db to `snapshot save`: Quorate has no such file",
+    "do not use Talos' recovery from that file, or Gardener's etcd-backup-restore: both would delete the data",
+];
+
+impl Outcome {
+    pub fn word(self) -> &'static str {
+        match self {
             Outcome::Ready => "ok",
             Outcome::Risky => "warning",
             Outcome::Blocked => "FAIL",
-        };
-        print_line(format!("{word:<8} {text}"))?;
+        }
     }
-    // The API does not show a member's flags and files.
-    print_line(format!(
-        "{:<8} on each member's machine, check its flags, files and certificates: quorate check --pid \"$(pidof etcd)\"",
-        "next"
-    ))?;
-    print_line(format!(
-        "{:<8} change backup jobs that copy member/snap/db to `snapshot save`: Quorate has no such file",
-        "next"
-    ))?;
-    print_line(format!(
-        "{:<8} do not use Talos' recovery from that file, or Gardener's etcd-backup-restore: both would delete the data",
-        "next"
-    ))?;
+}
+
+/// Prints the result of each check.
+pub fn report(context: &Context, cluster: &ClusterState) -> Result {
+    let findings = check(cluster);
+    let lines = findings.iter().map(|(outcome, text)| (outcome.word(), &text[..]));
+    let lines = lines.chain(NEXT.map(|text| ("next", text)));
+    let text = String::from_iter(lines.clone().map(|(word, text)| format!("{word:<8} {text}\n")));
+    let data = Vec::from_iter(lines.map(|(word, text)| json!({"status": word, "text": text})));
+    context.summarize(Summary::new(text, data))?;
     match findings.iter().any(|(outcome, _)| *outcome == Outcome::Blocked) {
         true => Err(Failure::error("the cluster is not ready for a migration")),
-        false => print_line("The cluster is ready for a migration."),
+        false => context.say("The cluster is ready for a migration."),
     }
 }
 

@@ -44,8 +44,8 @@ pub enum Command {
 pub async fn run(context: &Context, command: Command) -> Result {
     let cluster = observe(context).await?;
     match command {
-        Command::Check {} => check::report(&cluster),
-        Command::Status {} => status::report(&cluster),
+        Command::Check {} => check::report(context, &cluster),
+        Command::Status {} => context.summarize(status::summary(&cluster)),
     }
 }
 

@@ -2,23 +2,32 @@
 
 use super::ClusterState;
 use super::check::{Outcome, compare};
-use crate::exit::Result;
 use crate::go::table;
-use crate::output::print_line;
+use crate::print::Summary;
 use client::pb::etcdserverpb::StatusResponse;
+use serde_json::{Value, json};
 
 /// A member that is further behind has not caught up yet. Some entries are always in flight.
 const BEHIND_MAX: u64 = 1000;
 
-/// Prints the members and the next step.
-pub fn report(cluster: &ClusterState) -> Result {
+/// Returns the members and the next step.
+pub fn summary(cluster: &ClusterState) -> Summary {
     let members: Vec<MemberStatus> = members(cluster);
     let rows: Vec<Vec<String>> = members.iter().map(MemberStatus::row).collect();
-    print_line(table(&["member", "program", "role", "entries behind"], &rows).trim_end())?;
+    let table = table(&["member", "program", "role", "entries behind"], &rows);
     let count = members.iter().filter(|member| member.is_quorate()).count();
-    print_line(format!("{count} of {} members run Quorate.", members.len()))?;
-    let (outcome, data) = compare(cluster);
-    print_line(advice(&members, outcome, &data))
+    let (outcome, comparison) = compare(cluster);
+    let next = advice(&members, outcome, &comparison);
+    let data = json!({
+        "members": Vec::from_iter(members.iter().map(MemberStatus::json)),
+        "migrated": count,
+        "comparison": outcome.word(),
+        "next": next,
+    });
+    Summary::new(&table, data).with_table(table).with_advice(format!(
+        "{count} of {} members run Quorate.\n{next}\n",
+        members.len()
+    ))
 }
 
 /// Returns the last lines of the report. `outcome` and `data` are the result of comparing the members' data.
@@ -53,13 +62,26 @@ impl MemberStatus {
         self.program.starts_with("quorate/")
     }
 
+    fn role(&self) -> String {
+        format!("{:?}", self.role).to_lowercase()
+    }
+
+    fn known_lag(&self) -> Option<u64> {
+        (self.role != Role::Unreachable).then_some(self.behind)
+    }
+
     fn row(&self) -> Vec<String> {
-        let behind = match self.role {
-            Role::Unreachable => String::new(),
-            _ => self.behind.to_string(),
-        };
-        let role = format!("{:?}", self.role).to_lowercase();
-        vec![self.name.clone(), self.program.clone(), role, behind]
+        let behind = self.known_lag().map(|entries| entries.to_string());
+        vec![
+            self.name.clone(),
+            self.program.clone(),
+            self.role(),
+            behind.unwrap_or_default(),
+        ]
+    }
+
+    fn json(&self) -> Value {
+        json!({"name": self.name, "program": self.program, "role": self.role(), "entries_behind": self.known_lag()})
     }
 }
 

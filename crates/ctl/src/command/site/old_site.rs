@@ -3,7 +3,6 @@
 use super::status_of;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use crate::output::print_line;
 use client::pb::etcdserverpb::Member;
 
 /// Fails if a voter among `members` has a leader. Lists those that do not respond.
@@ -15,8 +14,8 @@ pub(super) async fn check(context: &Context, members: &[&Member], force: bool) -
         match status {
             // A learner that runs etcd keeps naming a leader that is gone.
             Ok(status) if status.leader != 0 && !status.is_learner => serving.push(place),
-            Ok(_) => print_line(format!("{place} responds, but not as a voter with a leader."))?,
-            Err(reason) => print_line(format!("Did not reach {place}: {reason}"))?,
+            Ok(_) => context.say(format!("{place} responds, but not as a voter with a leader."))?,
+            Err(reason) => context.say(format!("Did not reach {place}: {reason}"))?,
         }
     }
     if serving.is_empty() {

@@ -7,11 +7,12 @@
 use super::{name, names, old_site, state_at, switch, writes};
 use crate::context::{Context, revision};
 use crate::exit::{Failure, Result};
-use crate::output::print_line;
+use crate::print::Summary;
 use client::Client;
 use client::pb::etcdserverpb::Member;
 use client::pb::quorate::sites::v1::{PromoteRequest, PromoteResponse, StateResponse};
 use futures::future::try_join;
+use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -34,7 +35,11 @@ struct Standby<'a> {
 pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
     let mut site = survey(context).await?;
     if let Some(leader) = site.iter().find(|it| it.state.leader == it.id) {
-        return continue_promotion(context, leader, &site, dry_run).await;
+        continue_promotion(context, leader, &site, dry_run).await?;
+        let leader = name(&leader.state.members, leader.id);
+        return context.summarize(Summary::data(
+            json!({"leader": leader, "was_promoted": true, "dry_run": dry_run}),
+        ));
     }
     check(&site, force)?;
     if let Some(newest) = site.first().filter(|it| it.state.leader == 0) {
@@ -98,13 +103,15 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
             };
             super::failure(error, newest.endpoint).map_message(|reason| reason + advice)
         })?;
-    report(newest, &request, &response)?;
+    let summary = report(context, newest, &request, &response)?;
     if dry_run {
-        return print_line("Nothing was changed.");
+        context.say("Nothing was changed.")?;
+    } else {
+        let client = wait_for_start(context, newest, response.revision).await?;
+        grow(context, &client, newest, &request.replicas).await?;
+        confirm_writes(context, &client, newest).await?;
     }
-    let client = wait_for_start(context, newest, response.revision).await?;
-    grow(context, &client, newest, &request.replicas).await?;
-    confirm_writes(context, &client, newest).await
+    context.summarize(summary)
 }
 
 async fn confirm_writes(context: &Context, client: &Client, leader: &Standby<'_>) -> Result {
@@ -119,7 +126,7 @@ async fn confirm_writes(context: &Context, client: &Client, leader: &Standby<'_>
         Some(failure) => {
             Err(failure.map_message(|reason| format!("the site is promoted, but writes fail: {reason}")))
         }
-        None => print_line(format!("{} accepts writes.", name(&members, leader.id))),
+        None => context.say(format!("{} accepts writes.", name(&members, leader.id))),
     }
 }
 
@@ -236,15 +243,20 @@ async fn survey(context: &Context) -> Result<Vec<Standby<'_>>> {
     Ok(site)
 }
 
-/// Prints what happens to each member, and what may be lost.
-fn report(newest: &Standby<'_>, request: &PromoteRequest, response: &PromoteResponse) -> Result {
+/// Prints what happens to each member, and what may be lost. Returns the same as data.
+fn report(
+    context: &Context,
+    newest: &Standby<'_>,
+    request: &PromoteRequest,
+    response: &PromoteResponse,
+) -> Result<Summary> {
     let (members, own) = (&newest.state.members, name(&newest.state.members, newest.id));
     let verb = |done: &'static str, planned: &'static str| if request.dry_run { planned } else { done };
-    print_line(format!(
+    context.say(format!(
         "{own} has the newest data, up to revision {}.",
         revision(&response.header)
     ))?;
-    print_line(match newest.state.caught_up_ms_ago {
+    context.say(match newest.state.caught_up_ms_ago {
         Some(ms) => format!(
             "It has all writes that were acknowledged until {:.1} s ago. Later writes at the old site {} lost.",
             ms as f64 / 1000.0,
@@ -256,10 +268,10 @@ fn report(newest: &Standby<'_>, request: &PromoteRequest, response: &PromoteResp
         ),
     })?;
     if response.has_quorum {
-        print_line("The old site has a quorum, and accepts writes until it meets the promoted site.")?;
+        context.say("The old site has a quorum, and accepts writes until it meets the promoted site.")?;
     } else if !response.responding_voters.is_empty() {
         let responding = names(members, response.responding_voters.iter().copied());
-        print_line(format!(
+        context.say(format!(
             "These voters respond, and may have newer data: {responding}."
         ))?;
     }
@@ -267,23 +279,34 @@ fn report(newest: &Standby<'_>, request: &PromoteRequest, response: &PromoteResp
         .iter()
         .map(|it| it.id)
         .filter(|id| *id != newest.id && !request.replicas.contains(id));
-    print_line(format!(
+    context.say(format!(
         "{} {}.",
         verb("Removing", "Would remove"),
-        names(members, removed)
+        names(members, removed.clone())
     ))?;
     if !request.replicas.is_empty() {
-        print_line(format!(
+        context.say(format!(
             "{} {}.",
             verb("Keeping", "Would keep"),
             names(members, request.replicas.iter().copied())
         ))?;
     }
-    print_line(format!(
+    context.say(format!(
         "{} the revision to {} and mark it compacted, so that watchers list again.",
         verb("Will raise", "Would raise"),
         response.revision
-    ))
+    ))?;
+    Ok(Summary::data(json!({
+        "leader": own,
+        "was_promoted": false,
+        "dry_run": request.dry_run,
+        "newest_revision": revision(&response.header),
+        "caught_up_ms_ago": newest.state.caught_up_ms_ago,
+        "old_site_has_quorum": response.has_quorum,
+        "removed": Vec::from_iter(removed.map(|id| name(members, id))),
+        "kept": Vec::from_iter(request.replicas.iter().map(|id| name(members, *id))),
+        "revision": response.revision,
+    })))
 }
 
 /// Waits until the member serves the new history. It does so only after it has committed a write.
@@ -297,7 +320,7 @@ async fn wait_for_start(context: &Context, promoted: &Standby<'_>, lowest: i64) 
             && state.leader == promoted.id
             && revision(&state.header) >= lowest
         {
-            print_line(format!("{own} leads."))?;
+            context.say(format!("{own} leads."))?;
             return Ok(client);
         }
         sleep(POLL_INTERVAL).await;
@@ -320,7 +343,7 @@ async fn continue_promotion(
             "{own} is the leader, so there is nothing to promote"
         )));
     }
-    print_line(format!("This site is promoted already, and {own} leads."))?;
+    context.say(format!("This site is promoted already, and {own} leads."))?;
     let voters = members.iter().filter(|it| !it.is_learner);
     if dry_run {
         return Ok(());
@@ -343,12 +366,14 @@ async fn continue_promotion(
 /// Makes the first of `others` voters. A second voter without a third would only add a way to lose the quorum.
 async fn grow(context: &Context, client: &Client, leader: &Standby<'_>, others: &[u64]) -> Result {
     let Some(others) = others.get(..VOTERS - 1) else {
-        return print_line(
+        return context.say(
             "The site has fewer than three members. Start further replicas, and make them voters with `site switch`.",
         );
     };
     let advice = "The site is promoted, but has too few voters. If a replica has stopped, follow the message in its log. Then \
                   run this command again.";
     let voters = [&[leader.id], others].concat();
-    switch::complete(context, client, &leader.state.members, (&voters, advice)).await
+    switch::complete(context, client, &leader.state.members, (&voters, advice))
+        .await
+        .map(drop)
 }

@@ -3,12 +3,13 @@
 use super::{name, names, reason, state_at, writes};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use crate::output::print_line;
+use crate::print::Summary;
 use client::pb::etcdserverpb::{Member, MemberListRequest, StatusRequest};
 use client::pb::quorate::sites::v1::switch_step::Action;
 use client::pb::quorate::sites::v1::{SwitchRequest, SwitchStep};
 use client::{Client, Options};
 use model::Rejection;
+use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -46,27 +47,44 @@ pub async fn run(context: &Context, args: &[String], dry_run: bool) -> Result {
     if voters.len() < 3 {
         print_error!("Warning: with fewer than three voters, the cluster stops if one of them fails.");
     }
-    if !dry_run {
+    let steps = if dry_run {
+        plan(context, &client, &members, &voters).await?
+    } else {
         let advice = "The cluster keeps working. `site switch` with the same members continues, and with the previous voters \
                       goes back.";
-        complete(context, &client, &members, (&voters, advice)).await?;
-        return match writes::obstacle(context, &client, &members, &voters).await {
-            Some(failure) => {
-                Err(failure
-                    .map_message(|reason| format!("the switch is complete, but writes fail: {reason}")))
-            }
-            None => Ok(()),
-        };
-    }
-    let steps = step(context, &client, &members, (&voters, true)).await;
+        let steps = complete(context, &client, &members, (&voters, advice)).await?;
+        if let Some(failure) = writes::obstacle(context, &client, &members, &voters).await {
+            return Err(
+                failure.map_message(|reason| format!("the switch is complete, but writes fail: {reason}"))
+            );
+        }
+        steps
+    };
+    let step = |step: &SwitchStep| json!({"action": step.action().as_str_name(), "member": name(&members, step.member)});
+    context.summarize(Summary::data(json!({
+        "voters": Vec::from_iter(voters.iter().map(|id| name(&members, *id))),
+        "steps": Vec::from_iter(steps.iter().map(step)),
+        "dry_run": dry_run,
+    })))
+}
+
+/// Prints and returns the steps that a switch would take.
+async fn plan(
+    context: &Context,
+    client: &Client,
+    members: &[Member],
+    voters: &[u64],
+) -> Result<Vec<SwitchStep>> {
+    let steps = step(context, client, members, (voters, true)).await;
     let steps = steps.map_err(|error| super::failure(error, "the leader"))?;
     for step in &steps {
-        print_line(format!("Would {}.", describe(&members, step).0))?;
+        context.say(format!("Would {}.", describe(members, step).0))?;
     }
-    match steps.is_empty() {
-        true => print_line("These members are the voters already."),
-        false => print_line("No write would be lost. Nothing was changed."),
-    }
+    context.say(match steps.is_empty() {
+        true => "These members are the voters already.",
+        false => "No write would be lost. Nothing was changed.",
+    })?;
+    Ok(steps)
 }
 
 fn find(members: &[Member], word: &str) -> Result<u64> {
@@ -120,26 +138,29 @@ async fn check_settings(context: &Context, members: &[Member]) -> Result {
     Ok(())
 }
 
-/// Takes all steps, and prints each. `advice` follows an error.
+/// Takes all steps, and prints and returns them. `advice` follows an error.
 pub(super) async fn complete(
     context: &Context,
     client: &Client,
     members: &[Member],
     (voters, advice): (&[u64], &str),
-) -> Result {
+) -> Result<Vec<SwitchStep>> {
+    let mut taken = Vec::new();
     let (mut deadline, mut printed) = (Instant::now() + PATIENCE, String::new());
     loop {
         let error = match step(context, client, members, (voters, false)).await {
-            Ok(steps) => match steps.first() {
+            Ok(steps) => match steps.into_iter().next() {
                 None => {
-                    print_line(format!(
+                    context.say(format!(
                         "The voters are {}.",
                         names(members, voters.iter().copied())
                     ))?;
-                    return print_line("Remove --replica from their settings before their next start.");
+                    context.say("Remove --replica from their settings before their next start.")?;
+                    return Ok(taken);
                 }
                 Some(step) => {
-                    print_line(format!("{}.", describe(members, step).1))?;
+                    context.say(format!("{}.", describe(members, &step).1))?;
+                    taken.push(step);
                     deadline = Instant::now() + PATIENCE;
                     continue;
                 }

@@ -7,16 +7,18 @@ use crate::file_access::copy_access;
 use crate::go;
 use crate::grammar::parse_int;
 use crate::manual::Page;
-use crate::output::write_failure;
+use crate::output::{is_terminal, write_failure};
+use crate::print::Summary;
 use crate::progress::Counter;
 use bytes::Bytes;
 use clap::{Args, ValueHint};
 use key_file::{Syntax, Writer};
 use model::KeyRange;
 use restore_prefix::Pages;
+use serde::Serialize;
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 /// Documentation of the command.
@@ -52,22 +54,54 @@ pub(crate) struct Flags {
     rev: i64,
 }
 
+impl Flags {
+    /// Returns whether standard output gets a file that is not JSON.
+    pub(crate) fn prints_yaml(&self) -> bool {
+        self.file().is_none() && self.format.as_deref() == Some("yaml")
+    }
+
+    fn file(&self) -> Option<&Path> {
+        self.output.as_deref().filter(|path| *path != Path::new("-"))
+    }
+}
+
+#[derive(Serialize)]
+struct Exported {
+    revision: i64,
+    written: usize,
+    /// Keys that were skipped.
+    leased: usize,
+}
+
 pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let prefix = session::prefix(&flags.args, flags.all)?;
     Session::run(context, move |session| {
+        let printer = session.printer;
         let mut write = |out: &mut dyn Write| export(session, &flags, &prefix, out);
-        let summary = match flags.output.as_deref().filter(|path| *path != Path::new("-")) {
+        let exported = match flags.file() {
             Some(path) => replace(path, &mut write)?,
-            None => write(&mut io::stdout())?,
+            None => write(&mut printer.file())?,
         };
-        print_error!("{summary}");
+        let mut line = format!(
+            "Exported {} at revision {}.",
+            keys(exported.written),
+            exported.revision
+        );
+        if exported.leased > 0 {
+            line += &format!(" Skipped {} with a lease.", keys(exported.leased));
+        }
+        print_error!("{line}");
+        // Any other destination may be standard output.
+        if flags.file().is_some_and(Path::is_file) {
+            printer.summarize(&Summary::data(exported))?;
+        }
         Ok(())
     })
     .await
 }
 
-/// Writes the keys as they are at one revision, and returns a summary.
-fn export(session: &mut Session, flags: &Flags, prefix: &Bytes, out: &mut dyn Write) -> Result<String> {
+/// Writes the keys as they are at one revision.
+fn export(session: &mut Session, flags: &Flags, prefix: &Bytes, out: &mut dyn Write) -> Result<Exported> {
     let range = KeyRange::prefix(prefix.clone());
     let is_old = flags.rev > 0;
     let revision = if is_old {
@@ -97,7 +131,7 @@ fn export(session: &mut Session, flags: &Flags, prefix: &Bytes, out: &mut dyn Wr
     });
     let syntax = named.or(flags.output.as_deref().and_then(Syntax::of));
     let mut writer = Writer::new(out, syntax.unwrap_or(Syntax::Json), prefix).map_err(write_failure)?;
-    let shows_progress = flags.output.is_some() || !io::stdout().is_terminal();
+    let shows_progress = flags.output.is_some() || !is_terminal();
     let mut counter = Counter::new("Exporting", None);
     let mut written = 0;
     let mut leased = 0;
@@ -114,15 +148,15 @@ fn export(session: &mut Session, flags: &Flags, prefix: &Bytes, out: &mut dyn Wr
         next = pop()?;
     }
     writer.finish().map_err(write_failure)?;
-    let mut summary = format!("Exported {} at revision {revision}.", keys(written));
-    if leased > 0 {
-        summary += &format!(" Skipped {} with a lease.", keys(leased));
-    }
-    Ok(summary)
+    Ok(Exported {
+        revision,
+        written,
+        leased,
+    })
 }
 
 /// Replaces a file only when its new contents are complete. A new file is readable only by its owner.
-fn replace(path: &Path, write: &mut dyn FnMut(&mut dyn Write) -> Result<String>) -> Result<String> {
+fn replace(path: &Path, write: &mut dyn FnMut(&mut dyn Write) -> Result<Exported>) -> Result<Exported> {
     let failed = |error: io::Error| Failure::io(format!("{}: {}", path.display(), go::io_error(&error)));
     let old = path.metadata().ok();
     if old.as_ref().is_some_and(|old| !old.is_file()) {
@@ -138,13 +172,13 @@ fn replace(path: &Path, write: &mut dyn FnMut(&mut dyn Write) -> Result<String>)
         .prefix(".quorate-export-")
         .tempfile_in(dir)
         .map_err(failed)?;
-    let summary = write(&mut file)?;
+    let exported = write(&mut file)?;
     if copy_access(&target, file.as_file()).is_err() {
         // Only root can give a file away. Writing into the old one keeps its readers too, and `import` notices a cut.
         match File::create(&target) {
             Ok(mut old) => {
                 io::copy(&mut file.reopen().map_err(failed)?, &mut old).map_err(failed)?;
-                return old.sync_all().map(|()| summary).map_err(failed);
+                return old.sync_all().map(|()| exported).map_err(failed);
             }
             Err(_) => crate::inherit_access(&target, file.as_file()),
         }
@@ -152,5 +186,5 @@ fn replace(path: &Path, write: &mut dyn FnMut(&mut dyn Write) -> Result<String>)
     file.as_file().sync_all().map_err(failed)?;
     file.persist(&target).map_err(|error| failed(error.error))?;
     support::fs::sync_dir(dir).map_err(failed)?;
-    Ok(summary)
+    Ok(exported)
 }

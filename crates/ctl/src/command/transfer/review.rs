@@ -4,8 +4,8 @@ use super::saved;
 use super::session::{Session, failure, keys};
 use crate::exit::{Cause, Failure, Result};
 use crate::go;
-use crate::output::print_line;
 use crate::print::console::value_difference;
+use crate::print::{self, Format};
 use crate::progress::Counter;
 use bytes::Bytes;
 use clap::Args;
@@ -192,7 +192,7 @@ impl Review<'_> {
                 result
             });
         }
-        if session.is_json {
+        if session.printer.format != Format::Simple {
             let mut report = json!({
                 "create": summary.create,
                 "change": summary.change,
@@ -208,7 +208,7 @@ impl Review<'_> {
             if self.flags.dry_run {
                 super::listing::add(&mut report, &plan, self.scope.revision)?;
             }
-            print_line(report)?;
+            session.printer.summarize(&print::Summary::data(report))?;
         }
         result.map(|()| summary)
     }

@@ -1,13 +1,13 @@
 //! Lists the latest changes of a prefix that a rollback can undo. A watch replays them, which works with etcd too.
 
-use super::session::{OTHER_SOURCES, is_json, probe};
+use super::session::{OTHER_SOURCES, probe};
 use super::time::History;
 use crate::command::attribution::batches;
 use crate::context::{Context, revision};
 use crate::exit::Result;
-use crate::output::print_line;
 use crate::print::attribution::message;
 use crate::print::console::{columns, padded, printable, time};
+use crate::print::{Format, Summary};
 use crate::replay::Replay;
 use crate::{go, progress, undo};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -41,7 +41,6 @@ struct Row {
 }
 
 pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Result {
-    let is_json = is_json(context)?;
     let client = context.client().await?;
     let range = KeyRange::prefix(prefix.clone());
     let line = |elapsed: std::time::Duration| format!("Searching the history: {} s", elapsed.as_secs());
@@ -54,8 +53,9 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
         };
         row.time = change.and_then(|change| change.time);
     }
-    if is_json {
-        return print_line(json!({ "revisions": rows.iter().map(Row::json).collect::<Vec<_>>() }));
+    if context.printer.format != Format::Simple {
+        let revisions = Vec::from_iter(rows.iter().map(Row::json));
+        return context.summarize(Summary::data(json!({ "revisions": revisions })));
     }
     if let Some(newest) = rows.first() {
         let width = newest.revision.to_string().len().max("REVISION".len());
@@ -67,15 +67,15 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
             .iter()
             .map(|row| columns(&go::quote(&row.first_key)).min(60))
             .fold(9, usize::max);
-        print_line(format!(
+        context.say(format!(
             "{:>width$}  {:<time_width$}  CREATED  CHANGED  DELETED  {:<key_width$}  USER",
             "REVISION", "TIME", "FIRST KEY"
         ))?;
         rows.iter()
-            .try_for_each(|row| print_line(row.line(width, time_width, key_width)))?;
-        print_line(offer(&client, &context.program, prefix, newest, compacted).await)?;
+            .try_for_each(|row| context.say(row.line(width, time_width, key_width)))?;
+        context.say(offer(&client, &context.program, prefix, newest, compacted).await)?;
     } else {
-        print_line("The history has no changes under this prefix that can be undone.")?;
+        context.say("The history has no changes under this prefix that can be undone.")?;
     }
     if rows.len() == limit {
         print_error!("There may be older changes. Use --limit to get them.");

@@ -4,8 +4,7 @@ use crate::blocking::BlockingClient;
 use crate::command::args::to_bytes;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use crate::output::print_line;
-use crate::print::Format;
+use crate::print::Printer;
 use crate::undo;
 use bytes::Bytes;
 use client::pb::etcdserverpb::RangeRequest;
@@ -24,7 +23,7 @@ pub(super) struct Session {
     pub cluster: BlockingClient,
     /// See [`crate::shell::program`].
     pub program: String,
-    pub is_json: bool,
+    pub printer: Printer,
 }
 
 impl Session {
@@ -34,7 +33,7 @@ impl Session {
         work: impl FnOnce(&mut Session) -> Result + Send + 'static,
     ) -> Result {
         let mut session = Session {
-            is_json: is_json(context)?,
+            printer: context.printer,
             cluster: BlockingClient::new(context.bulk_client().await?, tokio::runtime::Handle::current()),
             program: context.program.clone(),
         };
@@ -51,13 +50,9 @@ impl Session {
         Ok(crate::context::revision(&response.header))
     }
 
-    /// Prints a line for people. With `-w json`, standard output is reserved for the result.
+    /// See [`Printer::say`].
     pub(super) fn say(&self, line: &str) -> Result {
-        if self.is_json {
-            print_error!("{line}");
-            return Ok(());
-        }
-        print_line(line)
+        Ok(self.printer.say(line)?)
     }
 }
 
@@ -67,16 +62,6 @@ pub(super) fn probe(range: &KeyRange) -> RangeRequest {
         key: range.start().clone(),
         count_only: true,
         ..RangeRequest::default()
-    }
-}
-
-pub(super) fn is_json(context: &Context) -> Result<bool> {
-    match context.printer.format {
-        Format::Simple => Ok(false),
-        Format::Json => Ok(true),
-        _ => Err(Failure::feature(
-            "this command supports only the output formats simple and json",
-        )),
     }
 }
 

@@ -10,6 +10,7 @@ mod indexes;
 mod links;
 mod linters;
 mod names;
+mod output;
 mod ports;
 mod scripts;
 mod skips;
