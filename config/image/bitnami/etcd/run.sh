@@ -178,4 +178,4 @@ has_data || prepare_empty_member
 # During a scale-up, the first pod can restart with the longer list before the others have joined it.
 if manages_membership && [ -d "$setting_data_dir/member/snap/.touch" ]; then export ETCD_INITIAL_CLUSTER_STATE=existing; fi
 if [ -n "${ETCD_ROOT_PASSWORD:-}" ] || manages_membership; then run_private_server; fi
-exec_server
+[ -n "${only_prepares:-}" ] || exec_server

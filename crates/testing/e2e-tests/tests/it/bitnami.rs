@@ -41,6 +41,10 @@ impl Drop for Container {
     }
 }
 
+fn scripts() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../config/image/bitnami/etcd")
+}
+
 fn url(pod: usize, port: &ReservedPort) -> String {
     format!("http://127.0.0.{}:{}", pod + 1, port.port())
 }
@@ -96,7 +100,7 @@ impl Release {
     }
 
     fn script(&self, pod: usize, name: &str) -> Command {
-        let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../config/image/bitnami/etcd");
+        let scripts = scripts();
         let data_dir = self.path(&format!("volume-{pod}/data"));
         let pod_dir = self.path(&format!("pod-{pod}"));
         fs::create_dir_all(&data_dir).unwrap();
@@ -169,6 +173,47 @@ fn a_password_survives_an_empty_file_and_a_direct_command_warns() {
         log.contains("is empty") && log.contains("the command etcd ignores"),
         "{log}"
     );
+}
+
+/// Fault: a Compose file calls a script of Bitnami's image that is missing here.
+#[test]
+fn every_script_that_a_container_can_call_exists() {
+    use std::os::unix::fs::PermissionsExt;
+    for name in [
+        "entrypoint",
+        "healthcheck",
+        "prestop",
+        "preupgrade",
+        "run",
+        "setup",
+        "snapshot",
+    ] {
+        let script = fs::metadata(scripts().join(format!("{name}.sh")));
+        assert!(
+            script.is_ok_and(|script| script.permissions().mode() & 0o111 != 0),
+            "{name}"
+        );
+    }
+}
+
+/// Fault: a container that calls `setup.sh` before its own command exits, or serves without the password.
+#[test]
+fn the_setup_script_prepares_the_member_for_any_command() {
+    let release = Release::new(1);
+    for server in ["etcd".into(), scripts().join("run.sh")] {
+        let mut command = release.script(0, "/bin/bash");
+        command
+            .args(["-ec", r#""$0"; exec "$1""#])
+            .arg(scripts().join("setup.sh"))
+            .arg(server);
+        let mut container = Container(Process::start(&mut command, release.path("log")).unwrap());
+        release.ask(0, &mut container, "put key value");
+        let anonymous = release.ctl(0, "", "get key");
+        assert!(
+            String::from_utf8_lossy(&anonymous.stderr).contains("user name is empty"),
+            "{anonymous:?}"
+        );
+    }
 }
 
 /// Fault: a setting that the user relies on is ignored.
