@@ -70,7 +70,7 @@ fn dispatch(cli: &Cli, printer: &Printer, engines: Engines) -> Result<Summary> {
         Command::Revert(flags) => revert::run(flags, timeout, engines),
         Command::Convert(flags) => convert::run(flags, timeout, engines),
         Command::Passwd(flags) => passwd::run(flags, printer, engines),
-        Command::SplitBrain(command) => split_brain::run(command),
+        Command::SplitBrain(command) => split_brain::run(command, printer),
         Command::Version => {
             let (major_minor, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));
             let own = env!("CARGO_PKG_VERSION");

@@ -2,8 +2,8 @@
 
 use clap::{Args, Subcommand, ValueHint};
 use ctl::manual::Page;
-use ctl::print::Summary;
 use ctl::print::console::printable;
+use ctl::print::{Printer, Summary};
 use ctl::{Failure, go};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -47,7 +47,7 @@ pub(crate) struct Member {
     data_dir: PathBuf,
 }
 
-pub(crate) fn run(command: &SplitBrain) -> Result<Summary, Failure> {
+pub(crate) fn run(command: &SplitBrain, printer: &Printer) -> Result<Summary, Failure> {
     let now_ms = Timestamp::now().as_millisecond().unsigned_abs();
     let (rivals, advice) = match command {
         SplitBrain::Show(member) => {
@@ -74,8 +74,11 @@ pub(crate) fn run(command: &SplitBrain) -> Result<Summary, Failure> {
     let Some(rivals) = rivals else {
         return Ok(Summary::new("This member has met no diverged member.\n", data));
     };
-    let text = describe(&rivals, now_ms);
-    Ok(Summary::new(&text, data).with_table(text).with_advice(advice))
+    if let Some(caveat) = caveat(&rivals, now_ms) {
+        printer.say(caveat)?;
+    }
+    let table = table(&rivals);
+    Ok(Summary::new(&table, data).with_table(table).with_advice(advice))
 }
 
 fn side_json(side: &Side) -> Value {
@@ -96,9 +99,24 @@ fn time(ms: u64) -> String {
         .to_string()
 }
 
-fn describe(rivals: &Rivals, now_ms: u64) -> String {
+/// Says why the figures are missing or old.
+fn caveat(rivals: &Rivals, now_ms: u64) -> Option<String> {
+    let at = time(rivals.at_ms);
     if rivals.sides.is_empty() {
-        return "This member has stopped for a diverged side, and has not recorded the details.\n".to_owned();
+        Some("This member has stopped for a diverged side, and has not recorded the details.".to_owned())
+    } else if rivals.has_yielded {
+        Some(format!(
+            "This member has stopped for the other side at {at}. The figures are from that time."
+        ))
+    } else {
+        (now_ms.abs_diff(rivals.at_ms) > OLD_MS)
+            .then(|| format!("This member does not seem to run. The figures are from {at}."))
+    }
+}
+
+fn table(rivals: &Rivals) -> String {
+    if rivals.sides.is_empty() {
+        return String::new();
     }
     let known = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
     let row = |(position, side): (usize, &Side)| {
@@ -123,15 +141,7 @@ fn describe(rivals: &Rivals, now_ms: u64) -> String {
         "LAST WRITE",
         "CLIENTS",
     ];
-    let table = go::table(&header, &Vec::from_iter(rivals.sides.iter().enumerate().map(row)));
-    let at = time(rivals.at_ms);
-    match (rivals.has_yielded, now_ms.abs_diff(rivals.at_ms) > OLD_MS) {
-        (true, _) => format!(
-            "This member has stopped for the other side at {at}. The figures are from that time.\n{table}"
-        ),
-        (false, true) => format!("This member does not seem to run. The figures are from {at}.\n{table}"),
-        (false, false) => table,
-    }
+    go::table(&header, &Vec::from_iter(rivals.sides.iter().enumerate().map(row)))
 }
 
 fn next_steps(rivals: &Rivals) -> String {

@@ -65,6 +65,7 @@ mod mixed_faults;
 mod monitoring;
 mod network;
 mod outdated_peers;
+mod output_formats;
 mod peer_port;
 mod permissions;
 mod proxy;

@@ -323,6 +323,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "archive",
             "restore",
             "restore-prefix",
+            "key-file",
             "client",
             "ctl",
             "support",
