@@ -160,7 +160,8 @@ run_private_server() {
         server=$!
     done
     stop_private_server
-    touch "$SERVED"
+    # After setup.sh, this script may run as a user who cannot touch a file of root.
+    [ -n "${only_prepares:-}" ] || touch "$SERVED"
 }
 
 [ ! -f "$CONFIG_FILE" ] || export ETCD_CONFIG_FILE=$CONFIG_FILE

@@ -201,6 +201,8 @@ fn every_script_that_a_container_can_call_exists() {
 fn the_setup_script_prepares_the_member_for_any_command() {
     let release = Release::new(1);
     for server in ["etcd".into(), scripts().join("run.sh")] {
+        // The next command may run as another user.
+        assert!(!release.path("pod-0/quorate-served").exists());
         let mut command = release.script(0, "/bin/bash");
         command
             .args(["-ec", r#""$0"; exec "$1""#])
