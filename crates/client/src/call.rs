@@ -8,7 +8,7 @@ use crate::retries::{Lane, Retries, random};
 use crate::transport::direct::DirectChannel;
 use crate::transport::failure::{handshake_failure, is_refused, outcome};
 use crate::watch::multiplexer::Multiplexer;
-use crate::{Error, Failover, Link, Options, Result, Retry};
+use crate::{Error, Failover, Link, Options, Result, Retry, Route};
 use api::etcdserverpb::auth_client::AuthClient;
 use api::outcome::Outcome;
 use model::Rejection;
@@ -35,6 +35,7 @@ pub struct Client {
     timeout: Option<Duration>,
     last_write: Arc<Mutex<Option<Outcome>>>,
     login: Login,
+    route: Route,
 }
 
 /// The token that a call asks for when it must log in.
@@ -51,7 +52,7 @@ struct Shared {
     token: Mutex<Option<MetadataValue<Ascii>>>,
     logins: Logins,
     // Users rely on `Client` being unwind safe, and none of their code runs while these are being changed.
-    watches: AssertUnwindSafe<Background<Multiplexer>>,
+    watches: AssertUnwindSafe<[Background<Multiplexer>; 2]>,
     leases: AssertUnwindSafe<Background<Leases>>,
     retries: AssertUnwindSafe<Retries>,
     wakeups: AssertUnwindSafe<watch::Sender<()>>,
@@ -64,12 +65,12 @@ impl Shared {
         addresses: &[String],
         token: Option<MetadataValue<Ascii>>,
     ) -> Result<Arc<Shared>> {
-        let watches = Multiplexer::new(options.credentials.is_some(), options.response_bytes_max);
+        let watches = || Multiplexer::new(options.credentials.is_some(), options.response_bytes_max);
         Ok(Arc::new(Shared {
             failover: Failover::new(addresses, &options, |_| Ok(()))?.with_direct_probes(),
             token: Mutex::new(token),
             logins: Logins::default(),
-            watches: AssertUnwindSafe(Background::new(watches)),
+            watches: AssertUnwindSafe([watches(), watches()].map(Background::new)),
             leases: AssertUnwindSafe(Background::new(Leases::default())),
             retries: AssertUnwindSafe(Retries::default()),
             wakeups: AssertUnwindSafe(watch::Sender::new(())),
@@ -105,6 +106,7 @@ impl Client {
             timeout: options.timeout,
             last_write: Arc::default(),
             login,
+            route: Route::Main,
             shared: Shared::new(options, &usable, token)?,
         };
         if client.shared.options.connect_first {
@@ -151,6 +153,18 @@ impl Client {
         }
     }
 
+    /// Returns the same client with the connection and the watch stream of a route.
+    pub(crate) fn on(&self, route: Route) -> Client {
+        Client {
+            route,
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn channel(&self, link: &Link<()>) -> DirectChannel {
+        link.direct(self.route)
+    }
+
     /// Returns the endpoints of the options.
     pub fn endpoints(&self) -> &[String] {
         &self.shared.options.endpoints
@@ -171,7 +185,7 @@ impl Client {
     }
 
     pub(crate) fn watches(&self) -> &Background<Multiplexer> {
-        &self.shared.watches
+        &self.shared.watches[self.route as usize]
     }
 
     pub(crate) fn leases(&self) -> &Background<Leases> {
@@ -212,7 +226,7 @@ impl Client {
                 message: format!("trying to send message larger than max ({bytes} vs. {bytes_max})"),
             });
         }
-        let attempt = |link: &Arc<Link<()>>| call(link.direct(), self.request(request.clone()));
+        let attempt = |link: &Arc<Link<()>>| call(self.channel(link), self.request(request.clone()));
         let logins = self.logins();
         let result = self.within(self.authorized(retry, attempt)).await;
         if matches!(result, Err(Error::Timeout)) {
@@ -243,7 +257,7 @@ impl Client {
         Q: Clone,
         F: Future<Output = Result<Response<A>, Status>>,
     {
-        let attempt = |link: &Arc<Link<()>>| call(link.direct(), self.request(request.clone()));
+        let attempt = |link: &Arc<Link<()>>| call(self.channel(link), self.request(request.clone()));
         self.within(self.authorized(Retry::Idempotent, attempt)).await
     }
 
@@ -346,7 +360,8 @@ impl Client {
         };
         let request = AuthenticateRequest { name, password };
         let attempt = |link: &Arc<Link<()>>| {
-            let (mut service, mut request) = (AuthClient::new(link.direct()), Request::new(request.clone()));
+            let (mut service, mut request) =
+                (AuthClient::new(self.channel(link)), Request::new(request.clone()));
             if self.login == Login::Status {
                 request
                     .metadata_mut()

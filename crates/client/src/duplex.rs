@@ -77,14 +77,16 @@ impl<Q: Send + 'static, A: Send + 'static> Duplex<Q, A> {
         let (link, logins) = (client.failover().current(), client.logins());
         let (connection, has_data) = (link.connection(), Arc::new(AtomicBool::new(false)));
         let noted = Arc::clone(&has_data);
-        let transport = link.direct().map_response(move |response: http::Response<Body>| {
-            response.map(|body| {
-                Body::new(body.map_frame(move |frame| {
-                    noted.store(true, Ordering::Relaxed);
-                    frame
-                }))
-            })
-        });
+        let transport = client
+            .channel(&link)
+            .map_response(move |response: http::Response<Body>| {
+                response.map(|body| {
+                    Body::new(body.map_frame(move |frame| {
+                        noted.store(true, Ordering::Relaxed);
+                        frame
+                    }))
+                })
+            });
         let (requests, receiver) = mpsc::unbounded_channel();
         let request = client.request(UnboundedReceiverStream::new(receiver));
         let end = |was_open| move |status| End { status, was_open };

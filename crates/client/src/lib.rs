@@ -40,7 +40,7 @@ pub use watch::progress::ProgressCheck;
 #[doc(hidden)]
 pub use {bugs::ClientBug, recipes::queue::Holder, watch::continuity::Continuity};
 #[doc(hidden)]
-pub use {clock::Moment, retries::Lane, watch::queue::Notice};
+pub use {clock::Moment, retries::Lane, transport::link::Route, watch::queue::Notice};
 
 /// Descriptors of all messages, as a serialized `FileDescriptorSet`.
 pub use api::DESCRIPTORS;

@@ -2,7 +2,7 @@
 
 use crate::keys::bytes;
 use crate::{Client, Error, Event, Result, Updates};
-use client::Watcher;
+use client::{Route, Watcher};
 use futures::{TryStreamExt, stream};
 use model::KeyRange;
 use model::pb::etcdserverpb::WatchCreateRequest;
@@ -38,7 +38,7 @@ impl Client {
         if after.is_some_and(|seen| seen > now) {
             return Err(Error::HistoryLost);
         }
-        let mut watcher = self.watcher(&range, after.unwrap_or(now));
+        let mut watcher = self.watcher(Route::Events, &range, after.unwrap_or(now));
         // The first response confirms the watch.
         watcher.next().await?;
         let responses = stream::try_unfold(watcher, |mut watcher| async move {
@@ -49,12 +49,13 @@ impl Client {
         Ok(Updates::new(responses.try_flatten()))
     }
 
-    pub(crate) fn watcher(&self, range: &KeyRange, after: i64) -> Watcher {
-        self.raw.watch(WatchCreateRequest {
+    pub(crate) fn watcher(&self, route: Route, range: &KeyRange, after: i64) -> Watcher {
+        let request = WatchCreateRequest {
             key: range.start().clone(),
             range_end: range.range_end(),
             start_revision: after.max(0) + 1,
             ..WatchCreateRequest::default()
-        })
+        };
+        self.raw.watch_on(route, request)
     }
 }

@@ -3,7 +3,7 @@
 use super::claims::{Claim, Claims};
 use super::session::Expiry;
 use crate::call::PAUSE;
-use crate::{Client, ClientBug, Error, Lane, Notice, Result, Session, Watcher, kv};
+use crate::{Client, ClientBug, Error, Lane, Notice, Result, Route, Session, Watcher, kv};
 use ::lease::lock::{self, Entry, Joined, Malformed, Queue};
 use bytes::Bytes;
 use model::LeaseId;
@@ -148,11 +148,12 @@ impl Holder {
 
     /// Watches a key that existed at a revision.
     fn watch(&self, key: Bytes, revision: i64) -> Watcher {
-        self.client.watch(WatchCreateRequest {
+        let request = WatchCreateRequest {
             key,
             start_revision: revision,
             ..Default::default()
-        })
+        };
+        self.client.watch_on(Route::Main, request)
     }
 
     /// Waits until a key that existed at a revision may be gone: it is deleted, or the watch is interrupted.

@@ -1,4 +1,4 @@
-//! One HTTP/2 connection per endpoint, opened by the first request or ahead of it.
+//! An HTTP/2 connection to an endpoint, opened by the first request or ahead of it.
 
 use crate::connection_failure::DEADLINE_EXCEEDED;
 use crate::options::{Address, Endpoint, Options};

@@ -1,4 +1,4 @@
-//! One endpoint of a cluster: its connection, and whether it works.
+//! One endpoint of a cluster: its connections, and whether it works.
 
 use super::connection::{Dialer, lazy_channel, origin, transport};
 use super::direct::DirectChannel;
@@ -25,13 +25,24 @@ pub struct Link<T> {
 
 struct State {
     channel: Channel,
-    /// What a `Client` uses instead. Probes take the same way as calls.
-    direct: DirectChannel,
+    /// What a `Client` uses instead, for each [`Route`]. Probes take the same way as calls.
+    direct: [DirectChannel; 2],
     probes_directly: bool,
     /// The number of channels that came before it.
     connection: u64,
     /// The last finding, and the time until which it holds.
     health: Option<(Health, Instant)>,
+}
+
+/// One of a client's two connections to an endpoint. Each is opened by its first request.
+///
+/// TCP delivers in order, so on a slow link, a second stream would still wait for the events that are under way.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Route {
+    /// Calls, renewals, and the watches of the client's own keys, which tell it that it has lost a lock.
+    Main,
+    /// All other watches. Their backlog can be of any size.
+    Events,
 }
 
 /// State of an endpoint that does not hang.
@@ -47,11 +58,12 @@ impl<T> Link<T> {
     pub(crate) fn new(address: &str, options: &Options, data: T) -> Result<Link<T>> {
         let dialer = Dialer::new(address, options, "h2")?;
         let transport = transport(address, &dialer, options)?;
+        let direct = DirectChannel::new(&dialer, origin(address, &dialer)?, options);
         Ok(Link {
             address: address.to_owned(),
             state: Mutex::new(State {
                 channel: lazy_channel(&transport, &dialer),
-                direct: DirectChannel::new(&dialer, origin(address, &dialer)?, options),
+                direct: [direct.another(), direct],
                 probes_directly: false,
                 connection: 0,
                 health: None,
@@ -73,8 +85,8 @@ impl<T> Link<T> {
         self.state().channel.clone()
     }
 
-    pub(crate) fn direct(&self) -> DirectChannel {
-        self.state().direct.clone()
+    pub(crate) fn direct(&self, route: Route) -> DirectChannel {
+        self.state().direct[route as usize].clone()
     }
 
     pub(crate) fn probe_directly(&self) {
@@ -91,13 +103,13 @@ impl<T> Link<T> {
         self.state().connection
     }
 
-    /// Uses a new connection for later calls, unless this one has been replaced already. A network can drop the packets
+    /// Uses new connections for later calls, unless this one has been replaced already. A network can drop the packets
     /// of one connection without closing it.
     pub(crate) fn reconnect(&self, failed: u64) {
         let mut state = self.state();
         if state.connection == failed {
             state.connection += 1;
-            state.direct = state.direct.another();
+            state.direct = state.direct.each_ref().map(DirectChannel::another);
             state.channel = lazy_channel(&self.transport, &self.dialer);
         }
     }
@@ -130,7 +142,7 @@ impl<T> Link<T> {
         require_leader(&mut request);
         let probes_directly = self.state().probes_directly;
         let response = match probes_directly {
-            true => HealthClient::new(self.direct()).check(request).await,
+            true => HealthClient::new(self.direct(Route::Main)).check(request).await,
             false => HealthClient::new(self.channel()).check(request).await,
         };
         let health = match response {

@@ -1,4 +1,4 @@
-//! The task that runs the one stream of a client's watches, and replaces it when it fails.
+//! The task that runs the stream of a client's watches on one route, and replaces it when it fails.
 
 use super::liveness::{AUDIT_TIMEOUT, TICK};
 use super::multiplexer::{Audit, Multiplexer};
@@ -6,7 +6,7 @@ use crate::background::optional;
 use crate::call::PAUSE;
 use crate::duplex::{Duplex, End, Failure, Streak};
 use crate::transport::link::require_leader;
-use crate::{Client, Error, Result};
+use crate::{Client, Error, Result, Route};
 use api::etcdserverpb::watch_client::WatchClient;
 use futures::future::{BoxFuture, FutureExt};
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
@@ -159,7 +159,8 @@ async fn receive(client: &Client, response: Result<WatchResponse, End>) -> Contr
 }
 
 async fn read(client: &Client, audit: Audit) -> (Audit, Result<i64>) {
-    let reader = client.with_timeout(Some(AUDIT_TIMEOUT));
+    // Not behind the backlog that it measures. This also keeps a firewall from forgetting an idle main connection.
+    let reader = client.on(Route::Main).with_timeout(Some(AUDIT_TIMEOUT));
     let response = reader.range(super::continuity::read_header(&audit.key)).await;
     (
         audit,

@@ -10,7 +10,7 @@ pub(crate) mod queue;
 #[cfg(test)]
 mod tests;
 
-use crate::{Client, Error, Result};
+use crate::{Client, Error, Result, Route};
 use continuity::Continuity;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use multiplexer::WatchId;
@@ -32,13 +32,20 @@ impl Client {
     /// Creates a watch. Sends nothing before the first [`Watcher::next`].
     ///
     /// All watches of a client share one stream. A watch that is not read falls behind without delaying the others.
+    /// The stream has a connection of its own, so that its backlog delays no call, renewal or lock.
     ///
     /// The server ends the stream when it has no leader, and the watch then switches to another endpoint. A watch
     /// without events follows the revision of the cluster, so that it can resume after a compaction. If a restore
     /// has replaced the revisions that it has seen, it ends as if they were compacted.
     pub fn watch(&self, request: WatchCreateRequest) -> Watcher {
+        self.watch_on(Route::Events, request)
+    }
+
+    /// Like [`Client::watch`], on the stream of a route.
+    #[doc(hidden)]
+    pub fn watch_on(&self, route: Route, request: WatchCreateRequest) -> Watcher {
         Watcher {
-            client: self.with_timeout(None),
+            client: self.on(route).with_timeout(None),
             request,
             is_audited: false,
             id: None,

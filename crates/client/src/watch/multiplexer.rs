@@ -1,4 +1,4 @@
-//! Decides what is sent on the one stream that all watches of a client share, and who gets each response. No I/O.
+//! Decides what is sent on the stream that a client's watches share, and who gets each response. No I/O.
 //!
 //! Sharing brings three problems that a stream with one watch does not have:
 //!

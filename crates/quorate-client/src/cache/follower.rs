@@ -69,7 +69,10 @@ impl Follower {
     /// Applies changes. Returns when everything has to be read again.
     async fn follow(&self) -> Result<Infallible> {
         let mut snapshot = self.snapshot();
-        let mut watcher = self.client.watcher(&self.range, snapshot.revision()).audited();
+        let mut watcher = self
+            .client
+            .watcher(client::Route::Events, &self.range, snapshot.revision())
+            .audited();
         // The revision that a stale cache has to reach before it is fresh again.
         let (mut goal, mut is_proxied) = (None, false);
         loop {

@@ -7,7 +7,7 @@ use crate::keys::{put, swap};
 use crate::retry::{jitter, pause, random};
 use crate::{Client, Error, KeyValue, Result};
 use bytes::Bytes;
-use client::{ClientBug, KeepAlive, Lapse, Moment, Notice, Watcher};
+use client::{ClientBug, KeepAlive, Lapse, Moment, Notice, Route, Watcher};
 use model::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use model::{KeyRange, Rejection};
 use seeded_bugs::seeded_bug;
@@ -150,7 +150,7 @@ impl Keeper {
                     continue;
                 }
             }
-            let start = || client.watcher(&KeyRange::Single(self.key.clone()), revision);
+            let start = || client.watcher(Route::Main, &KeyRange::Single(self.key.clone()), revision);
             let changed = tokio::select! {
                 changed = may_have_changed(watcher.get_or_insert_with(start)) => changed,
                 _ = value.changed() => Ok(()),
