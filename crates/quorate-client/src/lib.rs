@@ -6,6 +6,7 @@ mod config;
 mod connection;
 mod environment;
 mod error;
+mod finalizer;
 mod key_value;
 mod keys;
 mod lock;

@@ -1,128 +1,117 @@
 //! Leases that are revoked when their owner is dropped.
 //!
 //! A task does that, because `Drop` cannot wait. When `main` returns, Tokio drops that task along with the connections.
-//! Its own `Drop` then sends the request from another thread, so that a program does not stay registered after its end.
+//! The task then hands its lease to the [`Finalizer`], so that a program does not stay registered after its end.
 
+use crate::finalizer::Finalizer;
 use client::Lane;
 use model::Rejection;
 use model::pb::etcdserverpb::LeaseRevokeRequest;
-use std::collections::HashSet;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
-use tokio::runtime::{Builder, Handle};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use tokio::runtime::Handle;
 
-/// How long an unavailable cluster can delay the end of a program.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The leases of one client that are still to be revoked.
+/// What the leases of one client share.
 pub(crate) struct Revocations {
     raw: client::Client,
-    pending: Mutex<HashSet<i64>>,
-    has_given_up: AtomicBool,
+    /// The number of leases that are neither revoked nor with the finalizer.
+    owned: AtomicUsize,
+    finalizer: OnceLock<Finalizer<i64>>,
 }
 
 impl Revocations {
     pub(crate) fn new(raw: &client::Client) -> Arc<Revocations> {
         Arc::new(Revocations {
             raw: raw.with_own_outcome(),
-            pending: Mutex::default(),
-            has_given_up: AtomicBool::new(false),
+            owned: AtomicUsize::new(0),
+            finalizer: OnceLock::new(),
         })
     }
 
-    fn pending(&self) -> MutexGuard<'_, HashSet<i64>> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Revokes all pending leases without the program's runtime.
-    fn flush(&self) {
-        let leases = std::mem::take(&mut *self.pending());
-        if self.has_given_up.load(Ordering::Relaxed) {
-            return;
-        }
-        let revoke_all = || {
-            let runtime = Builder::new_current_thread().enable_all().build().ok()?;
-            let result = runtime.block_on(async {
-                let raw = self.raw.with_new_connections().ok()?;
-                let all = futures::future::try_join_all(leases.iter().map(|id| revoke(&raw, *id)));
-                tokio::time::timeout(SHUTDOWN_TIMEOUT, all).await.ok()?.ok()
-            });
-            // A name lookup may hang.
-            runtime.shutdown_background();
-            result
-        };
-        let result = std::thread::scope(|scope| {
-            std::thread::Builder::new()
-                .spawn_scoped(scope, revoke_all)
-                .ok()?
-                .join()
-                .ok()?
-        });
-        self.has_given_up.store(result.is_none(), Ordering::Relaxed);
+    fn finalizer(&self) -> &Finalizer<i64> {
+        self.finalizer.get_or_init(|| {
+            let raw = self.raw.clone();
+            Finalizer::start(move || {
+                let raw = raw.with_new_connections().ok()?;
+                Some(move |id| {
+                    let raw = raw.clone();
+                    async move { _ = revoke(&raw, id).await }
+                })
+            })
+        })
     }
 }
 
 /// Revokes its lease when it is dropped.
 pub(crate) struct OwnedLease {
     /// `None` once the lease is revoked.
-    id: Option<i64>,
-    revocations: Arc<Revocations>,
+    revocation: Option<Revocation>,
     runtime: Handle,
 }
 
 impl OwnedLease {
     pub(crate) fn new(id: i64, revocations: &Arc<Revocations>) -> OwnedLease {
+        revocations.owned.fetch_add(1, Ordering::SeqCst);
         OwnedLease {
-            id: Some(id),
-            revocations: Arc::clone(revocations),
+            revocation: Some(Revocation {
+                id,
+                is_due: true,
+                revocations: Arc::clone(revocations),
+            }),
             runtime: Handle::current(),
         }
     }
 
     /// Revokes the lease now. After a failure, the attempts continue in the background.
     pub(crate) async fn revoke(mut self) -> client::Result<()> {
-        if let Some(id) = self.id {
-            revoke(&self.revocations.raw, id).await?;
+        if let Some(revocation) = &mut self.revocation {
+            revoke(&revocation.revocations.raw, revocation.id).await?;
+            revocation.is_due = false;
         }
-        self.id = None;
+        self.revocation = None;
         Ok(())
     }
 }
 
 impl Drop for OwnedLease {
     fn drop(&mut self) {
-        let Some(id) = self.id else { return };
-        self.revocations.pending().insert(id);
-        self.runtime
-            .spawn(Revocation(id, Arc::clone(&self.revocations)).run());
+        if let Some(revocation) = self.revocation.take() {
+            self.runtime.spawn(revocation.run());
+        }
     }
 }
 
-struct Revocation(i64, Arc<Revocations>);
+struct Revocation {
+    id: i64,
+    is_due: bool,
+    revocations: Arc<Revocations>,
+}
 
 impl Revocation {
-    async fn run(self) {
-        let Revocation(id, revocations) = &self;
+    async fn run(mut self) {
+        let raw = &self.revocations.raw;
         // Also beyond the TTL, because a cluster that returns from an outage extends all leases.
-        if let Err(error) = revocations
-            .raw
-            .persist(Lane::Release, || revoke(&revocations.raw, *id))
-            .await
-        {
+        if let Err(error) = raw.persist(Lane::Release, || revoke(raw, self.id)).await {
             // A runtime that shuts down can drop the connection before this task.
             crate::retry::pause().await;
             tracing::warn!(%error, "cannot revoke a lease, so its key stays until it expires");
         }
-        revocations.pending().remove(id);
+        self.is_due = false;
     }
 }
 
 impl Drop for Revocation {
+    /// A runtime drops its tasks one by one, so waiting for each lease would cost a round trip for each. Revoking all
+    /// leases at the first one would take a lock from a holder that is still at work on another thread.
     fn drop(&mut self) {
-        let Revocation(id, revocations) = self;
-        if revocations.pending().contains(id) {
-            revocations.flush();
+        let finalizer = self.is_due.then(|| self.revocations.finalizer());
+        if let Some(finalizer) = finalizer {
+            finalizer.submit(self.id);
+        }
+        let is_last = self.revocations.owned.fetch_sub(1, Ordering::SeqCst) == 1;
+        // Not with every C library does the end of the main thread wait.
+        if let Some(finalizer) = finalizer.filter(|_| is_last) {
+            finalizer.wait();
         }
     }
 }
