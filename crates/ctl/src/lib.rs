@@ -74,6 +74,13 @@ pub fn run(args: Vec<OsString>) -> ExitCode {
     runtime.shutdown_background();
     match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => Failure::from(failure).with_usage(&command).report(),
+        Err(failure) => {
+            let is_ctrl_c = matches!(failure.cause(), Some(exit::Cause::CtrlC));
+            let code = Failure::from(failure).with_usage(&command).report();
+            if is_ctrl_c {
+                job::die_of_ctrl_c();
+            }
+            code
+        }
     }
 }

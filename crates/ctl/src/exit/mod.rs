@@ -18,6 +18,8 @@ pub(crate) enum Cause {
     Request(Box<client::Error>),
     /// A prefix also selects keys that were probably not meant.
     DoubtfulPrefix,
+    /// The user has typed Ctrl-C.
+    CtrlC,
 }
 
 /// Result of a command.
@@ -80,13 +82,8 @@ impl Failure {
     pub(crate) fn request_error(&self) -> Option<&client::Error> {
         match self.cause()? {
             Cause::Request(error) => Some(error),
-            Cause::DoubtfulPrefix => None,
+            Cause::DoubtfulPrefix | Cause::CtrlC => None,
         }
-    }
-
-    /// Returns whether this is [`Failure::silent`] with this exit code.
-    pub(crate) fn is_silent(&self, code: u8) -> bool {
-        self.report == report::Failure::silent(code)
     }
 
     /// Returns the message, which is empty if the command has printed everything already.

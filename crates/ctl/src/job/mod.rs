@@ -13,12 +13,13 @@
 
 mod messages;
 mod processes;
+mod relay;
 mod schedule;
 mod signals;
 mod supervisor;
 
 pub(crate) use messages::now;
-pub(crate) use signals::{Received, Signals};
+pub(crate) use signals::{Received, Signals, die_of_ctrl_c};
 
 use messages::{Report, Request};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
@@ -128,17 +129,18 @@ impl Job {
             .iter()
             .map(|(name, value)| ((*name).to_owned(), value.clone()));
         let line = messages::encode(&Request::Start(variables.collect()));
-        let killed = || io::Error::other("its supervisor was killed");
         (self.status, self.is_stuck) = (None, false);
         let socket = self.reports.get_mut().get_mut();
-        socket.write_all(&line).await.map_err(|_| killed())?;
-        self.supervisor.wake();
+        // After a failure, no report follows.
+        if socket.write_all(&line).await.is_ok() {
+            self.supervisor.wake();
+        }
         match self.report().await {
             Some(Report::Started) => Ok(()),
             Some(Report::NotStarted(code)) => Err(io::Error::from_raw_os_error(code)),
             _ => {
                 self.kill_orphans().await;
-                Err(killed())
+                Err(io::Error::other("its supervisor was killed"))
             }
         }
     }
@@ -164,6 +166,22 @@ impl Job {
     /// Returns the exit status of the command. One that nobody has seen end was killed along with its supervisor.
     pub(crate) fn status(&self) -> ExitStatus {
         self.status.unwrap_or(ExitStatus::from_raw(Signal::KILL.as_raw()))
+    }
+
+    /// Returns the exit code that a shell would give the command.
+    pub(crate) fn shell_code(&self) -> u8 {
+        let status = self.status();
+        status.code().unwrap_or(128 + status.signal().unwrap_or(0)) as u8
+    }
+
+    /// Returns whether the command has ended in the way that Ctrl-C ends programs.
+    pub(crate) fn was_interrupted(&self) -> bool {
+        i32::from(self.shell_code()) == 128 + Signal::INT.as_raw()
+    }
+
+    /// Returns whether the supervisor was killed. The command can then never be started again.
+    pub(crate) fn is_orphaned(&self) -> bool {
+        self.orphaned.is_some()
     }
 
     /// Waits for the next event. Safe to cancel.

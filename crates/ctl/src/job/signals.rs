@@ -1,6 +1,7 @@
 //! The signals that are passed on to a job.
 
-use rustix::process::Signal;
+use crate::exit::{Cause, Failure};
+use rustix::process::{Signal, getpid};
 use signal_hook::consts::{SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH};
 use signal_hook::iterator::{Handle, SignalsInfo, exfiltrator::WithRawSiginfo};
 use std::io;
@@ -18,26 +19,56 @@ pub(crate) struct Received {
 }
 
 impl Received {
-    /// Returns whether the signal asks every program to end. Servers give the others meanings of their own.
+    /// See [`is_stop`].
     pub(crate) fn is_stop(self) -> bool {
-        [Signal::INT, Signal::TERM].contains(&self.signal)
+        is_stop(self.signal)
+    }
+
+    fn is_ctrl_c(self) -> bool {
+        self.is_typed && self.signal == Signal::INT
     }
 }
 
-/// Catches SIGINT and SIGTERM, and hands them to `deliver` on another thread.
-pub(super) fn catch(deliver: impl Fn(Received) + Send + 'static) -> io::Result<Handle> {
+/// Returns whether a signal asks every program to end. Servers give the others meanings of their own.
+pub(super) fn is_stop(signal: Signal) -> bool {
+    [Signal::INT, Signal::TERM].contains(&signal)
+}
+
+/// Catches SIGINT and SIGTERM, and hands them to `deliver` on another thread, with the process ID of their sender.
+pub(super) fn catch(deliver: impl Fn(Received, i32) + Send + 'static) -> io::Result<Handle> {
     let mut signals = SignalsInfo::<WithRawSiginfo>::new([SIGINT, SIGTERM])?;
     let handle = signals.handle();
     std::thread::Builder::new().spawn(move || {
+        unblock_all();
         for info in &mut signals {
             // A terminal that hangs up tells only the leader of its session.
             let is_typed = info.si_code == SI_KERNEL && ![SIGHUP, SIGALRM].contains(&info.si_signo);
             if let Some(signal) = Signal::from_named_raw(info.si_signo) {
-                deliver(Received { signal, is_typed });
+                // SAFETY: the field is a number within an initialized structure, whatever the kind of signal.
+                deliver(Received { signal, is_typed }, unsafe { info.si_pid() });
             }
         }
     })?;
     Ok(handle)
+}
+
+/// Lets this thread receive the signals that the program's parent has left blocked. One thread is enough for the whole
+/// process, and the command still inherits the mask that it would have had without this program.
+fn unblock_all() {
+    let mut none = std::mem::MaybeUninit::uninit();
+    // SAFETY: the first call initializes the set, and the second only reads it.
+    unsafe {
+        libc::sigemptyset(none.as_mut_ptr());
+        libc::pthread_sigmask(libc::SIG_SETMASK, none.as_ptr(), std::ptr::null_mut());
+    }
+}
+
+/// Ends this program by SIGINT. A shell ends its script or loop only if Ctrl-C has killed the program that it waits for.
+pub(crate) fn die_of_ctrl_c() {
+    // The kernel does not let PID 1 kill itself, and signal-hook would then abort.
+    if !getpid().is_init() {
+        _ = signal_hook::low_level::emulate_default_handler(SIGINT);
+    }
 }
 
 /// Also catches the signals that only matter to a command.
@@ -51,7 +82,7 @@ pub(super) fn catch_others(handle: &Handle) -> io::Result<()> {
 pub(crate) struct Signals {
     handle: Handle,
     received: mpsc::UnboundedReceiver<Received>,
-    was_typed: bool,
+    had_ctrl_c: bool,
 }
 
 impl Signals {
@@ -59,9 +90,9 @@ impl Signals {
     pub(crate) fn catch() -> io::Result<Signals> {
         let (sender, received) = mpsc::unbounded_channel();
         Ok(Signals {
-            handle: catch(move |signal| _ = sender.send(signal))?,
+            handle: catch(move |signal, _| _ = sender.send(signal))?,
             received,
-            was_typed: false,
+            had_ctrl_c: false,
         })
     }
 
@@ -75,12 +106,16 @@ impl Signals {
         let Some(received) = self.received.recv().await else {
             return std::future::pending().await;
         };
-        self.was_typed |= received.is_typed;
+        self.had_ctrl_c |= received.is_ctrl_c();
         received
     }
 
-    /// Returns whether any signal came from the terminal.
-    pub(crate) fn was_typed(mut self) -> bool {
-        self.was_typed || std::iter::from_fn(|| self.received.try_recv().ok()).any(|late| late.is_typed)
+    /// Takes a failure that Ctrl-C can cause. If that was typed, the program will [die of it](die_of_ctrl_c).
+    pub(crate) fn attribute(&mut self, failure: Failure) -> Failure {
+        let mut late = std::iter::from_fn(|| self.received.try_recv().ok());
+        match self.had_ctrl_c || late.any(Received::is_ctrl_c) {
+            true => failure.because(Cause::CtrlC),
+            false => failure,
+        }
     }
 }

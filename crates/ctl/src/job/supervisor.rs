@@ -6,6 +6,7 @@
 
 use super::messages::{self, Report, Request, now};
 use super::processes;
+use super::relay::Relay;
 use super::schedule::{Schedule, Step};
 use super::signals::{self, Received};
 use rustix::process::{Pid, Signal, getppid, kill_process, setsid};
@@ -20,7 +21,8 @@ const NAME: &str = "job-supervisor";
 
 enum Input {
     Request(Request),
-    Signal(Received),
+    /// With the process ID of its sender.
+    Signal(Received, i32),
     /// The program has ended.
     Closed,
 }
@@ -38,8 +40,9 @@ pub(super) fn run(mut command: Command, socket: UnixStream) -> io::Result<()> {
 
     let (sender, inputs) = mpsc::channel();
     let (of_signals, reader) = (sender.clone(), BufReader::new(socket.try_clone()?));
-    let caught = signals::catch(move |received| _ = of_signals.send(Input::Signal(received)))?;
+    let caught = signals::catch(move |received, from| _ = of_signals.send(Input::Signal(received, from)))?;
     caught.add_signal(Signal::CHILD.as_raw())?;
+    caught.add_signal(Signal::CONT.as_raw())?;
     std::thread::Builder::new().spawn(move || {
         for request in reader.lines().map_while(|line| messages::decode(&line.ok()?)) {
             _ = sender.send(Input::Request(request));
@@ -52,6 +55,7 @@ pub(super) fn run(mut command: Command, socket: UnixStream) -> io::Result<()> {
         terminal_group,
         socket,
         inputs,
+        relay: Relay::default(),
         is_closed: false,
     };
     let mut schedule = Schedule::default();
@@ -63,6 +67,8 @@ pub(super) fn run(mut command: Command, socket: UnixStream) -> io::Result<()> {
                     _ = setsid();
                     // Only now, so that the command inherits what `nohup` has set.
                     _ = signals::catch_others(&caught);
+                    // Earlier signals cannot have reached this command.
+                    supervisor.relay = Relay::default();
                     supervisor.report(Report::Started);
                     supervisor.supervise(Run::new(Pid::from_child(&child), std::mem::take(&mut schedule)));
                 }
@@ -83,6 +89,7 @@ struct Supervisor {
     terminal_group: i32,
     socket: UnixStream,
     inputs: Receiver<Input>,
+    relay: Relay,
     is_closed: bool,
 }
 
@@ -101,9 +108,11 @@ impl Supervisor {
         match self.inputs.recv_timeout(timeout).ok()? {
             Input::Request(request) => return Some(request),
             Input::Closed => self.is_closed = true,
-            // Whoever signals the command's parent, as `kill $PPID` does, means the program.
-            Input::Signal(Received { signal, is_typed }) => {
-                if signal != Signal::CHILD && !is_typed && getppid() == self.program {
+            Input::Signal(Received { signal, is_typed }, _) if is_typed || signal == Signal::CHILD => {}
+            Input::Signal(Received { signal, .. }, sender) => {
+                self.relay.observe(signal, sender, now());
+                // Whoever signals the command's parent, as `kill $PPID` does, means the program.
+                if signal != Signal::CONT && getppid() == self.program {
                     _ = self.program.map(|program| kill_process(program, signal));
                 }
             }
@@ -131,6 +140,8 @@ impl Supervisor {
             }
             match run.schedule.take(now()) {
                 Some(Step::ReportOverdue) => self.report(Report::Overdue),
+                // Many programs take a second one as the order to skip their cleanup.
+                Some(Step::Terminate) if self.relay.has_terminated_all() => {}
                 Some(Step::Terminate) => {
                     if run.command.is_none() && !run.was_signaled {
                         self.report(Report::Leftovers);
@@ -150,10 +161,11 @@ impl Supervisor {
     /// Waits for an input or for the next step.
     fn serve(&mut self, run: &mut Run) {
         let was_closed = self.is_closed;
-        match self.receive(run.schedule.next_time()) {
+        let times = [run.schedule.next_time(), self.relay.next_time()];
+        match self.receive(times.into_iter().flatten().min()) {
             Some(Request::Signal { number, is_typed }) => {
                 if let Some(signal) = Signal::from_named_raw(number) {
-                    run.forward(Received { signal, is_typed }, self.terminal_group);
+                    self.forward(run, Received { signal, is_typed });
                 }
             }
             Some(Request::Stop { grace }) => run.stop(grace),
@@ -164,6 +176,18 @@ impl Supervisor {
                 run.stop(Duration::ZERO);
             }
             Some(Request::Start(_)) | None => {}
+        }
+        while let Some(signal) = self.relay.take(now()) {
+            run.deliver(signal);
+        }
+    }
+
+    /// Passes a signal of the program on, unless the terminal has sent it to the command too.
+    fn forward(&mut self, run: &mut Run, received: Received) {
+        run.was_signaled |= received.is_stop();
+        let is_in_terminal = |command| processes::group_of(Some(command)) == self.terminal_group;
+        if !(received.is_typed && run.command.is_some_and(is_in_terminal)) {
+            self.relay.hold(received.signal, now());
         }
     }
 }
@@ -178,10 +202,12 @@ impl Run {
     }
 
     /// Signals the command alone, so that a server can stop or reload its workers in its own way.
-    fn forward(&mut self, received: Received, terminal_group: i32) {
-        self.was_signaled |= received.is_stop();
+    fn deliver(&self, signal: Signal) {
         let Some(command) = self.command else { return };
-        deliver(command, received, terminal_group);
+        _ = kill_process(command, signal);
+        if signals::is_stop(signal) {
+            _ = kill_process(command, Signal::CONT);
+        }
     }
 
     fn stop(&mut self, grace: Duration) {
@@ -208,16 +234,5 @@ impl Run {
         let others = processes::descendants(&[]).into_iter().map(|process| process.pid);
         let others = others.filter(|pid| Some(*pid) != self.command);
         self.command.into_iter().chain(others).collect()
-    }
-}
-
-/// Sends a signal unless the terminal has done so.
-fn deliver(pid: Pid, received: Received, terminal_group: i32) {
-    if received.is_typed && processes::group_of(Some(pid)) == terminal_group {
-        return;
-    }
-    _ = kill_process(pid, received.signal);
-    if received.is_stop() {
-        _ = kill_process(pid, Signal::CONT);
     }
 }

@@ -89,7 +89,7 @@ async fn campaign(context: &Context, name: &str, proposal: &str, ttl: i64) -> Re
     let proposal = proposal.to_owned().into();
     let election = tokio::select! {
         election = wait_for_turn(&session, name, Election::campaign(&session, name, proposal)) => election?,
-        _ = signals.next() => return turn::cancel(context, session).await,
+        _ = signals.next() => return turn::cancel(context, session, &mut signals).await,
     };
     tokio::select! {
         held = hold(context, &session, election.key(), &mut signals) => held?,

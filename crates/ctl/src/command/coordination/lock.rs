@@ -97,7 +97,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let (session, mut signals) = patience.answer(turn::begin(&client, ttl)).await??;
     let mutex = tokio::select! {
         mutex = wait_for_turn(&session, name, patience.acquire(&session, name)) => mutex?,
-        _ = signals.next() => return turn::cancel(context, session).await,
+        _ = signals.next() => return turn::cancel(context, session, &mut signals).await,
     };
     let Some(mutex) = mutex else {
         turn::leave(context, session).await;
@@ -209,10 +209,13 @@ impl LockedJob<'_> {
             (Some(0), Err(error)) => Err(Failure::error(format!(
                 "{error}\nThe command has succeeded, but the release of the lock is not confirmed. It ends with its TTL."
             ))),
-            (code, _) => Err(Failure::with_code(
-                code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1),
-                ending,
-            )),
+            (code, _) => {
+                let code = code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1);
+                match Failure::with_code(code, ending) {
+                    failure if self.job.was_interrupted() => Err(signals.attribute(failure)),
+                    failure => Err(failure),
+                }
+            }
         }
     }
 

@@ -25,7 +25,7 @@ pub(super) async fn begin(client: &Client, ttl: i64) -> Result<(Session, Signals
     let mut signals = Signals::catch().map_err(Failure::io)?;
     tokio::select! {
         session = Session::begin(client, ttl) => Ok((session?, signals)),
-        _ = signals.next() => Err(canceled()),
+        _ = signals.next() => Err(canceled(&mut signals)),
     }
 }
 
@@ -92,9 +92,9 @@ pub(super) async fn hold(context: &Context, session: &Session, key: &Bytes, sign
 }
 
 /// Leaves the queue after a signal. Always fails.
-pub(super) async fn cancel(context: &Context, session: Session) -> Result {
+pub(super) async fn cancel(context: &Context, session: Session, signals: &mut Signals) -> Result {
     leave(context, session).await;
-    Err(canceled())
+    Err(canceled(signals))
 }
 
 /// Leaves the queue by revoking the lease.
@@ -103,6 +103,6 @@ pub(super) async fn leave(context: &Context, session: Session) {
     _ = tokio::time::timeout(context.timeout, session.close()).await;
 }
 
-fn canceled() -> Failure {
-    Failure::error("context canceled")
+fn canceled(signals: &mut Signals) -> Failure {
+    signals.attribute(Failure::error("context canceled"))
 }

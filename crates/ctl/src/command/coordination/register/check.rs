@@ -2,6 +2,7 @@
 
 use super::listing::Listing;
 use crate::command::coordination::lock::status_text;
+use crate::exit::Failure;
 use crate::go::{format_duration, io_error};
 use crate::job::{Event, Job};
 use std::convert::Infallible;
@@ -29,12 +30,12 @@ pub(super) fn command(line: &OsStr) -> Command {
     command
 }
 
-/// Runs the check again and again, and publishes each result.
+/// Runs the check again and again, and publishes each result. Returns if it can never run again.
 pub(super) async fn repeat(
     job: &mut Job,
     timeout: Duration,
-    health: watch::Sender<Option<Result<(), String>>>,
-) -> Infallible {
+    health: &watch::Sender<Option<Result<(), String>>>,
+) -> Failure {
     loop {
         match job.start(&[]).await {
             Ok(()) => {
@@ -50,6 +51,9 @@ pub(super) async fn repeat(
             Err(error) => {
                 health.send_replace(Some(Err(format!("the check cannot run: {}", io_error(&error)))));
             }
+        }
+        if job.is_orphaned() {
+            return Failure::error("the check cannot run any more, because its supervisor was killed");
         }
         tokio::time::sleep(INTERVAL).await;
     }

@@ -13,12 +13,10 @@ use check::Health;
 use clap::Args;
 use listing::Listing;
 use quorate_client::Client;
-use rustix::process::Signal;
-use signal_hook::consts::SIGINT;
+use rustix::process::{Signal, getpid, kill_process};
 use std::ffi::{OsStr, OsString};
 use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -116,7 +114,9 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     };
     tokio::select! {
         result = begin => result?,
-        _ = signals.next() => return Err(Failure::interrupted("interrupted before the key was registered")),
+        _ = signals.next() => {
+            return Err(signals.attribute(Failure::interrupted("interrupted before the key was registered")));
+        }
     }
 
     let (publisher, health) = watch::channel(None);
@@ -126,7 +126,7 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     };
     let checks = async {
         match &mut check {
-            Some(check) => check::repeat(check, ttl, publisher).await,
+            Some(check) => check::repeat(check, ttl, &publisher).await,
             None => std::future::pending().await,
         }
     };
@@ -139,23 +139,21 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
             },
         };
         instance.listing.remove().await;
-        result
+        match job.as_ref().is_some_and(Job::was_interrupted) {
+            true => result.map_err(|failure| signals.attribute(failure)),
+            false => result,
+        }
     };
-    let result = tokio::select! {
+    let mut life = std::pin::pin!(life);
+    let failure = tokio::select! {
         biased;
-        result = life => result,
-        never = checks => match never {},
+        result = &mut life => return result,
+        failure = checks => failure,
     };
-    drop((job, check));
-    // A shell ends its script only if Ctrl-C has killed the program that it waits for.
-    if signals.was_typed()
-        && result
-            .as_ref()
-            .is_err_and(|failure| failure.is_silent(128 + SIGINT as u8))
-    {
-        _ = signal_hook::low_level::emulate_default_handler(SIGINT);
-    }
-    result
+    // The instance could never be listed again. It stops in the usual way, so that a service manager can restart it.
+    _ = kill_process(getpid(), Signal::TERM);
+    _ = life.await;
+    Err(failure)
 }
 
 struct Instance {
@@ -214,10 +212,9 @@ impl Instance {
                 () = self.maintain(phase, !held.is_empty()) => held.drain(..).for_each(|held| job.signal(held)),
             }
         }
-        let status = job.status();
-        match status.code().unwrap_or(128 + status.signal().unwrap_or(0)) {
+        match job.shell_code() {
             0 => Ok(()),
-            code => Err(Failure::silent(code as u8)),
+            code => Err(Failure::silent(code)),
         }
     }
 
