@@ -22,6 +22,7 @@ const COMMON_VARIABLES: [&str; 2] = ["CI", "QUORATE_TOOLS"];
 /// | prerequisite | present if |
 /// | --- | --- |
 /// | `etcd` | `ETCD_BIN` names etcd 3.5 or newer, with `etcdctl` and `etcdutl` beside it |
+/// | `etcd_3_4` | `ETCD_3_4_BIN` names etcd 3.4, with `etcdctl` beside it |
 /// | `failpoints` | `QUORATE_FAILPOINTS_BIN` names a server with the feature `failpoints` |
 /// | `minimal_server` | `QUORATE_MINIMAL_BIN` names a server with only the feature `rocksdb-engine` |
 /// | `python_client` | `QUORATE_PYTHON` names an interpreter that has the package `etcd3` |

@@ -55,6 +55,7 @@ impl Prerequisite {
                 None => Prerequisite::Program(text.to_owned()),
             },
             ("etcd", _) => variable("ETCD_BIN", "the output of scripts/etcd"),
+            ("etcd_3_4", _) => variable("ETCD_3_4_BIN", "the output of scripts/etcd 3.4"),
             ("failpoints", _) => variable("QUORATE_FAILPOINTS_BIN", "a server with the feature failpoints"),
             ("minimal_server", _) => variable(
                 "QUORATE_MINIMAL_BIN",

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::task::Poll;
 use std::time::Duration;
 
-on_both!(
+on_each_store!(
     canceled_recipes_leave_nothing_behind,
     calls_that_share_a_session_leave_only_granted_keys,
     canceled_reads_of_a_stream_lose_nothing

@@ -5,7 +5,7 @@ use e2e_tests::{Cluster, Process};
 use rustix::process::Signal;
 use std::process::Command;
 
-on_both!(the_key_outlasts_an_outage_and_ends_with_the_command);
+on_each_store!(the_key_outlasts_an_outage_and_ends_with_the_command);
 
 fn register(cluster: &Cluster, arguments: &[&str]) -> Command {
     let mut command = Command::new(Store::Quorate.tool("ctl"));

@@ -7,7 +7,7 @@ use quorate_client::{Client, Error, Event};
 use std::process::Command;
 use std::time::Duration;
 
-on_both!(
+on_each_store!(
     a_login_from_before_a_restore_is_replaced,
     an_outage_longer_than_the_ttl_ends_only_locks,
     a_cut_off_client_catches_up_after_a_compaction,

@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 
 /// Starts a child, a process with its own session, and an orphan. Writes their IDs and its own to the file `pids`.
 const FAMILY: &str = r#"sleep 600 & child=$!; setsid sleep 600 & orphan=$(setsid sleep 600 >/dev/null & echo $!)
@@ -140,6 +140,144 @@ async fn the_tool_works_as_the_init_process() {
     assert_eq!(stored(&cluster, "job/").await, [""; 0]);
 }
 
+/// Returns a process and its descendants, parents first.
+fn family(root: Pid) -> Vec<Pid> {
+    let tasks = fs::read_dir(format!("/proc/{}/task", root.as_raw_nonzero())).unwrap();
+    let lists = tasks.map(|task| fs::read_to_string(task.unwrap().path().join("children")).unwrap());
+    let children = Vec::from_iter(lists).join(" ");
+    let descendants = children.split_whitespace().flat_map(|child| family(pid(child)));
+    std::iter::once(root).chain(descendants).collect()
+}
+
+/// Fault: one request to stop arrives twice, or not at all.
+#[needs("python3")]
+#[tokio::test]
+async fn one_request_to_stop_is_one_signal() {
+    // Counts until SIGWINCH.
+    let counter = "import signal as s\n\
+        both = [s.SIGTERM, s.SIGWINCH]; s.pthread_sigmask(s.SIG_BLOCK, both); print('started', flush=True)\n\
+        while s.sigwait(both) == s.SIGTERM: print('got SIGTERM', flush=True)";
+    let (cluster, _) = Store::Quorate.start().await;
+    fs::write(cluster.dir().join("counter.py"), counter).unwrap();
+    let (alone, as_systemd) = (&[Signal::TERM][..], &[Signal::TERM, Signal::CONT][..]);
+    // The processes are the tool, its supervisor and the command.
+    for (arguments, targets, signals) in [
+        ("lock --ttl=1h unit", 0..3, as_systemd),
+        ("lock --ttl=1h mixed", 0..1, as_systemd),
+        ("lock --ttl=1h parent", 1..2, alone),
+        ("lock --ttl=1h pidof", 0..2, alone),
+        ("register --ttl=1h unit value", 0..3, as_systemd),
+        ("register --ttl=1h pidof value", 0..2, alone),
+    ] {
+        let mut tool = start(&cluster, arguments, "exec python3 counter.py");
+        prints(&tool, "started").await;
+        for process in &family(pid(&tool.id().to_string()))[targets] {
+            signals
+                .iter()
+                .for_each(|signal| kill_process(*process, *signal).unwrap());
+        }
+        prints(&tool, "got SIGTERM").await;
+        // Long enough for `register` to pass on a copy. A slow machine can only hide one.
+        tokio::time::sleep(std::time::Duration::from_millis(1500)).await;
+        tool.signal(Signal::WINCH).unwrap();
+        assert_eq!(exit_code(&mut tool).await, Some(0), "{}", tool.log());
+        assert_eq!(tool.log().matches("got SIGTERM").count(), 1, "{arguments}");
+    }
+}
+
+/// Fault: the tool never learns of a signal, or of the end of its command.
+#[needs("env")]
+#[tokio::test]
+async fn signals_that_the_parent_has_blocked_still_arrive() {
+    let (cluster, _) = Store::Quorate.start().await;
+    let mut command = shell(
+        &cluster,
+        r#"exec env --block-signal "$CTL" register web a -- false"#,
+    );
+    let mut tool = Process::start(&mut command, cluster.dir().join("exit.log")).unwrap();
+    assert_eq!(exit_code(&mut tool).await, Some(1), "{}", tool.log());
+    let mut command = shell(&cluster, r#"exec env --block-signal "$CTL" lock job"#);
+    let mut tool = Process::start(&mut command, cluster.dir().join("stop.log")).unwrap();
+    prints(&tool, "job/").await;
+    tool.signal(Signal::TERM).unwrap();
+    assert_eq!(exit_code(&mut tool).await, Some(0), "{}", tool.log());
+}
+
+/// Fault: the server keeps running, and is never listed again.
+#[tokio::test]
+async fn the_instance_stops_if_the_supervisor_of_its_check_is_killed() {
+    let (cluster, _) = Store::Quorate.start().await;
+    let job = "trap 'echo cleaned up; exit' TERM; echo started; sleep 600 & wait";
+    let mut tool = start(
+        &cluster,
+        "register --ttl=1h --check='echo $PPID >>parent' web a",
+        job,
+    );
+    prints(&tool, "started").await;
+    until(async || stored(&cluster, "web").await.len() == 1).await;
+    let supervisor = fs::read_to_string(cluster.dir().join("parent")).unwrap();
+    kill_process(pid(supervisor.lines().next().unwrap()), Signal::KILL).unwrap();
+    assert_eq!(exit_code(&mut tool).await, Some(1));
+    let log = tool.log();
+    assert!(
+        log.contains("cleaned up") && log.contains("cannot run any more"),
+        "{log}"
+    );
+    assert_eq!(stored(&cluster, "web").await, [""; 0]);
+}
+
+/// Runs `bash FLAGS SESSION` in a terminal, whose screen is the file `terminal.log`.
+fn open_terminal(cluster: &Cluster, flags: &str, session: &str, job: &str) -> Child {
+    let script = format!(r#"exec script -qec 'exec env --default-signal bash {flags} "$SESSION"' /dev/null"#);
+    shell(cluster, &script)
+        .envs([("JOB", job), ("SESSION", session), ("SHELL", "/bin/sh")])
+        .stdin(Stdio::piped())
+        .stdout(File::create(cluster.dir().join("terminal.log")).unwrap())
+        .spawn()
+        .unwrap()
+}
+
+fn screen(cluster: &Cluster) -> String {
+    fs::read_to_string(cluster.dir().join("terminal.log")).unwrap()
+}
+
+/// Types Ctrl-C once a session has shown `cue`. Returns the exit code that a shell would give the session.
+async fn interrupt(cluster: &Cluster, session: &str, cue: &str) -> Option<i32> {
+    let mut terminal = open_terminal(cluster, "-c", session, "echo started; exec sleep 600");
+    until(async || screen(cluster).contains(cue)).await;
+    terminal.stdin.as_ref().unwrap().write_all(b"\x03").unwrap();
+    until(async || terminal.try_wait().unwrap().is_some()).await;
+    terminal.wait().unwrap().code()
+}
+
+/// Fault: the shell goes on with its next command, or the next round of its loop.
+#[needs("script", "bash")]
+#[tokio::test]
+async fn ctrl_c_ends_the_script_around_the_tool() {
+    let (cluster, client) = Store::Quorate.start().await;
+    let _taken = client.lock("taken").await.unwrap();
+    for (arguments, cue) in [
+        ("lock --ttl=1h x/job", "started"),
+        ("lock --ttl=1h taken", "Waiting for"),
+        ("register --ttl=1h x/web a", "started"),
+    ] {
+        let session = format!(r#""$CTL" {arguments} -- sh -c "$JOB"; exit 0"#);
+        assert_eq!(interrupt(&cluster, &session, cue).await, Some(130), "{arguments}");
+        assert_eq!(stored(&cluster, "x/").await, [""; 0]);
+        assert_eq!(stored(&cluster, "taken/").await.len(), 1);
+    }
+}
+
+/// Fault: PID 1 crashes when it tries to die of the signal.
+#[needs(namespaces, "unshare", "script", "bash")]
+#[tokio::test]
+async fn the_init_process_exits_after_ctrl_c() {
+    let (cluster, _) = Store::Quorate.start().await;
+    let session =
+        r#"exec unshare --pid --kill-child "$CTL" register web a -- env --default-signal sh -c "$JOB""#;
+    assert_eq!(interrupt(&cluster, session, "started").await, Some(130));
+}
+
 /// Fault: a job cannot read the terminal or be suspended, misses Ctrl-C, or waits without a word.
 #[needs("script", "bash")]
 #[tokio::test]
@@ -148,17 +286,8 @@ async fn a_job_has_the_terminal() {
     client.put("job/setting", "").await.unwrap();
     let job = r#"while read -r line; do echo "got $line"; done"#;
     let session = r#""$CTL" lock --ttl=1h --stdin job -- sh -c "$JOB"; echo "suspended"; fg"#;
-    let log = cluster.dir().join("terminal.log");
-    let mut terminal = shell(
-        &cluster,
-        r#"exec script -qc 'exec env --default-signal bash -mc "$SESSION"' /dev/null"#,
-    )
-    .envs([("JOB", job), ("SESSION", session), ("SHELL", "/bin/sh")])
-    .stdin(Stdio::piped())
-    .stdout(File::create(&log).unwrap())
-    .spawn()
-    .unwrap();
-    let shows = async |part| until(async || fs::read_to_string(&log).unwrap().contains(part)).await;
+    let mut terminal = open_terminal(&cluster, "-mc", session, job);
+    let shows = async |part| until(async || screen(&cluster).contains(part)).await;
     shows("Waiting for job, which is blocked by \"job/setting\"").await;
     client.delete("job/setting").await.unwrap();
     let mut keyboard = terminal.stdin.take().unwrap();

@@ -1,8 +1,8 @@
-//! Every scenario runs against Quorate and against etcd. It judges by what a program is told, and by what a third-party
+//! Every scenario runs against Quorate and two versions of etcd. It judges by what a program is told, and by what a third-party
 //! client finds in the cluster.
 
-/// Declares two tests for each `async fn(Store)`.
-macro_rules! on_both {
+/// Declares a test with each store for each `async fn(Store)`.
+macro_rules! on_each_store {
     ($($scenario:ident),*) => {$(
         mod $scenario {
             #[tokio::test]
@@ -15,6 +15,12 @@ macro_rules! on_both {
             async fn etcd() {
                 super::$scenario(crate::world::Store::Etcd).await;
             }
+
+            #[prerequisites::needs(etcd_3_4)]
+            #[tokio::test]
+            async fn etcd_3_4() {
+                super::$scenario(crate::world::Store::Etcd34).await;
+            }
         }
     )*};
 }
@@ -23,7 +29,9 @@ mod cancellation;
 mod command;
 mod faults;
 mod jobs;
+mod neighbors;
 mod recipes;
+mod relay;
 mod sharing;
 mod world;
 

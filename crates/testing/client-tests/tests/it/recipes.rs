@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
 
-on_both!(
+on_each_store!(
     keys_are_read_written_and_watched,
     waiters_are_served_in_order_behind_the_tool,
     a_lost_lock_stops_its_work_and_its_writes,
@@ -143,13 +143,18 @@ pub(crate) async fn a_registration_returns_but_does_not_fight(store: Store) {
 #[tokio::test]
 async fn the_end_of_a_runtime_ends_its_registrations_and_locks() {
     let (cluster, _) = Store::Quorate.start().await;
-    for mut builder in [
-        tokio::runtime::Builder::new_current_thread(),
-        tokio::runtime::Builder::new_multi_thread(),
+    for (leaks_a_lease, mut builder) in [
+        (false, tokio::runtime::Builder::new_current_thread()),
+        (false, tokio::runtime::Builder::new_multi_thread()),
+        (true, tokio::runtime::Builder::new_current_thread()),
+        (true, tokio::runtime::Builder::new_multi_thread()),
     ] {
         let endpoints = cluster.endpoints();
-        let main = async {
+        let main = async move {
             let client = Client::connect(endpoints).await.unwrap().with_ttl(FOREVER);
+            if leaks_a_lease {
+                std::mem::forget(client.register("static", "a").await.unwrap());
+            }
             let _me = client.register("x/web", "a").await.unwrap();
             let guard = client.lock("x/job").await.unwrap();
             tokio::spawn(async move { guard.lost().await });

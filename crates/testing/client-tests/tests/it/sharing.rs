@@ -1,6 +1,7 @@
 //! Many handles of one client, and handles that are used in other ways than a tutorial does.
 
 use crate::faults::restore;
+use crate::relay::Relay;
 use crate::world::{FOREVER, Store, shown, soon, stored, until};
 use e2e_tests::{Cluster, Setup, TcpProxy};
 use etcd_client::{DeleteOptions, Permission};
@@ -8,9 +9,10 @@ use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
 use quorate_client::{Client, Error, Options, RegistrationState};
 
-on_both!(
+on_each_store!(
     handles_outnumber_the_streams_of_a_connection,
     a_deposed_leader_knows_in_any_style_of_use,
+    a_busy_watch_holds_up_no_lock_renewal_or_call,
     a_cache_resumes_after_a_restart,
     a_cache_notices_a_restore_that_it_slept_through,
     a_denied_handle_does_not_end_the_others
@@ -74,6 +76,62 @@ pub(crate) async fn a_deposed_leader_knows_in_any_style_of_use(store: Store) {
     until(async || !guards[0].is_held()).await;
     until(async || guards[1].run(async {}).await.is_err()).await;
     until(async || guards[2].lost().now_or_never().is_some()).await;
+}
+
+/// Fault: the deletion of a lock's key, or a renewal, waits behind the events of a watch.
+async fn a_busy_watch_holds_up_no_lock_renewal_or_call(store: Store) {
+    const FLOOD: &str = "this takes for ever to arrive";
+    let (cluster, direct) = store.start().await;
+    let relay = Relay::start(&cluster, FLOOD).await;
+    let client = Client::connect([relay.endpoint()]).await.unwrap();
+    let client = client.with_ttl(FOREVER);
+    let _events = client.watch("documents").await.unwrap();
+    let guard = client.lock("job").await.unwrap();
+    let key = direct.list("job/").await.unwrap().iter().next().cloned().unwrap();
+
+    direct.put("documents", FLOOD).await.unwrap();
+    until(async || relay.is_clogged()).await;
+    let mut renewals = client.raw().keep_alive(key.lease().unwrap());
+    assert!(soon(renewals.next()).await.unwrap().is_some());
+    guard.put("result", "").await.unwrap();
+    direct.delete(key.key()).await.unwrap();
+    soon(guard.lost()).await;
+}
+
+/// Fault: each lease is revoked over a connection of its own, or one that is still in use goes with the others.
+#[tokio::test]
+async fn the_end_of_a_runtime_revokes_all_its_leases_over_one_connection() {
+    let (cluster, _) = Store::Quorate.start().await;
+    let relay = Relay::start(&cluster, "is never sent").await;
+    for (keeps_a_lock, mut builder) in [
+        (false, tokio::runtime::Builder::new_current_thread()),
+        (false, tokio::runtime::Builder::new_multi_thread()),
+        (true, tokio::runtime::Builder::new_current_thread()),
+        (true, tokio::runtime::Builder::new_multi_thread()),
+    ] {
+        let (endpoint, before) = (relay.endpoint(), relay.connections());
+        let main = async move {
+            let client = Client::connect([endpoint]).await.unwrap().with_ttl(FOREVER);
+            let both = (0..150).map(|number| {
+                let (client, name) = (&client, format!("x/{number}"));
+                async move { tokio::try_join!(client.register(&name, ""), client.lock(&name)) }
+            });
+            for (registration, guard) in try_join_all(both).await.unwrap() {
+                tokio::spawn(async move { (guard.lost().await, registration) });
+            }
+            match keeps_a_lock {
+                true => Some(client.lock(&format!("x/kept{before}")).await.unwrap()),
+                false => None,
+            }
+        };
+        let program = std::thread::spawn(move || builder.enable_all().build().unwrap().block_on(main));
+        let kept = tokio::task::spawn_blocking(|| program.join().unwrap());
+        let kept = kept.await.unwrap();
+        until(async || stored(&cluster, "x/").await.len() == usize::from(keeps_a_lock)).await;
+        assert_eq!(relay.connections() - before, 2);
+        tokio::task::spawn_blocking(|| drop(kept)).await.unwrap();
+        until(async || stored(&cluster, "x/").await.is_empty()).await;
+    }
 }
 
 async fn a_cache_resumes_after_a_restart(store: Store) {
@@ -188,7 +246,7 @@ async fn a_denied_handle_does_not_end_the_others(store: Store) {
             })
             .await;
         }
-        Store::Etcd => assert!(soon(early.next()).await.unwrap().is_ok()),
+        Store::Etcd | Store::Etcd34 => assert!(soon(early.next()).await.unwrap().is_ok()),
     }
 }
 

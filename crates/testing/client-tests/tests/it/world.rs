@@ -12,6 +12,7 @@ pub(crate) const FOREVER: Duration = Duration::from_secs(3600);
 pub(crate) enum Store {
     Quorate,
     Etcd,
+    Etcd34,
 }
 
 impl Store {
@@ -25,11 +26,11 @@ impl Store {
             .flag("--heartbeat-interval=50")
             .flag("--election-timeout=500");
         let mut cluster = setup.prepare(size);
-        if let Store::Etcd = self {
+        if let Store::Etcd | Store::Etcd34 = self {
             cluster
                 .members
                 .iter_mut()
-                .for_each(|member| member.set_binary(&etcd_binary()));
+                .for_each(|member| member.set_binary(&self.tool("")));
         }
         cluster
     }
@@ -42,7 +43,7 @@ impl Store {
         (cluster, client.with_ttl(FOREVER))
     }
 
-    /// Returns the store's own `ctl` or `utl`.
+    /// Returns the store's own `ctl` or `utl`, or etcd's server for an empty suffix.
     pub(crate) fn tool(self, suffix: &str) -> PathBuf {
         match self {
             Store::Quorate => binary(
@@ -50,6 +51,11 @@ impl Store {
                 &format!("quorate{suffix}"),
             ),
             Store::Etcd => etcd_binary().with_file_name(format!("etcd{suffix}")),
+            Store::Etcd34 => {
+                let etcd = std::env::var_os("ETCD_3_4_BIN").expect("export ETCD_3_4_BIN=$(scripts/etcd 3.4)");
+                // Its etcdctl also does the work of etcdutl.
+                PathBuf::from(etcd).with_file_name(format!("etcd{}", suffix.replace("utl", "ctl")))
+            }
         }
     }
 }
