@@ -147,10 +147,11 @@ impl<Q: Send + 'static, A: Send + 'static> Duplex<Q, A> {
     }
 
     /// Sends later calls to another endpoint, or at least over another connection. Pings notice a dead one too late.
-    pub(crate) fn report_silence(&self) {
+    /// Unless a response has shown that the server has `checked_token`, it may be the token that it waits for.
+    pub(crate) fn report_silence(&self, checked_token: bool) {
         self.link.reconnect(self.connection);
         self.client.failover().skip(&self.link);
-        if !self.has_answered {
+        if !checked_token {
             self.client.doubt_token(self.logins);
         }
     }

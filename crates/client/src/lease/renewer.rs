@@ -63,7 +63,9 @@ impl Renewer {
                 responses = optional(current.map(Duplex::receive)) => self.receive(Stream::Current, responses).await,
                 responses = optional(previous.map(Duplex::receive)) => self.receive(Stream::Previous, responses).await,
                 () = optional(late_at.map(sleep_until)) => {
-                    self.current.iter().for_each(Duplex::report_silence);
+                    if let Some(stream) = &self.current {
+                        stream.report_silence(stream.has_answered());
+                    }
                     self.replace_current();
                 }
                 () = optional(self.replaced.as_mut()) => self.replace_current(),

@@ -103,7 +103,8 @@ async fn follow(client: &Client, stream: &mut WatchStream) -> Stop {
             }
             _ = ticks.tick() => {
                 if !watches.with(|watches| watches.tick(stream.take_has_data())) {
-                    stream.report_silence();
+                    // etcd 3.4 answers a request for progress without looking at the token.
+                    stream.report_silence(watches.with(|watches| watches.has_confirmation()));
                     return Stop::Interrupted(Error::unavailable("the member has stopped sending changes"));
                 }
                 if audit.is_none() {

@@ -403,6 +403,11 @@ impl Multiplexer {
         }
     }
 
+    /// Returns whether the stream has answered a request to create a watcher.
+    pub(super) fn has_confirmation(&self) -> bool {
+        self.stream.progress.is_created
+    }
+
     /// Takes the passing of a tick. Returns `false` if the stream must be given up.
     pub(super) fn tick(&mut self, has_data: bool) -> bool {
         let stream = &mut self.stream;

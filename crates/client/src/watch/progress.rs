@@ -15,7 +15,7 @@ pub(super) const REQUESTED: i64 = -1;
 /// The evidence from a stream about the progress reports of its server.
 #[derive(Default, Debug)]
 pub struct ProgressCheck {
-    is_created: bool,
+    pub(super) is_created: bool,
     is_premature: bool,
 }
 
