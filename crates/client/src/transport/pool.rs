@@ -4,6 +4,7 @@
 //! A pool reads the limit from the server's first SETTINGS frame, and opens another connection when it is reached.
 
 use super::connection::{Dialer, Socket, transport};
+use super::link::Link;
 use crate::{Options, Result};
 use http::Uri;
 use hyper_util::rt::TokioIo;
@@ -35,6 +36,8 @@ pub struct PooledChannel(Arc<Connection>);
 
 struct Connection {
     channel: Channel,
+    /// The connection that the endpoint's link had when this one was opened.
+    generation: u64,
     state: watch::Sender<State>,
 }
 
@@ -62,9 +65,12 @@ impl ChannelPool {
     }
 
     /// Returns a connection with room for a call. For errors, [`is_unprocessed`](crate::is_unprocessed) holds.
-    pub async fn acquire(&self) -> Result<PooledChannel, Status> {
+    ///
+    /// Once the endpoint's `link` has given up a silent connection, those of the pool are not used again either. TCP
+    /// retransmits ever more rarely, so they can stay silent for a minute after a dead machine has returned.
+    pub async fn acquire<T>(&self, link: &Link<T>) -> Result<PooledChannel, Status> {
         loop {
-            let state = match self.try_acquire() {
+            let state = match self.try_acquire(link.connection()) {
                 Ok(channel) => return Ok(channel),
                 Err(opening) => opening,
             };
@@ -81,13 +87,14 @@ impl ChannelPool {
     }
 
     /// Returns a connection with room, or the state of one that is being opened.
-    fn try_acquire(&self) -> Result<PooledChannel, watch::Sender<State>> {
+    fn try_acquire(&self, generation: u64) -> Result<PooledChannel, watch::Sender<State>> {
         let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
         let calls = |connection: &Arc<Connection>| Arc::strong_count(connection) - 1;
         // One idle connection stays for the next call.
         let mut has_idle = false;
         connections.retain(|connection| {
             *connection.state.borrow() != State::Closed
+                && connection.generation >= generation
                 && (calls(connection) > 0 || !std::mem::replace(&mut has_idle, true))
         });
         let mut opening = None;
@@ -103,12 +110,12 @@ impl ChannelPool {
         if let Some(connection) = opening {
             return Err(connection.state.clone());
         }
-        let connection = Arc::new(self.open());
+        let connection = Arc::new(self.open(generation));
         connections.push(Arc::clone(&connection));
         Ok(PooledChannel(connection))
     }
 
-    fn open(&self) -> Connection {
+    fn open(&self, generation: u64) -> Connection {
         let state = watch::Sender::new(State::Opening);
         let (dialer, reported) = (self.dialer.clone(), state.clone());
         let connector = tower::service_fn(move |_: Uri| {
@@ -123,6 +130,7 @@ impl ChannelPool {
         });
         Connection {
             channel: self.endpoint.connect_with_connector_lazy(connector),
+            generation,
             state,
         }
     }
@@ -225,13 +233,30 @@ mod tests {
         );
     }
 
+    fn endpoint() -> (ChannelPool, Link<()>) {
+        let (address, options) = ("127.0.0.1:1", Options::default());
+        let pool = ChannelPool::new(address, &options, 10, 1 << 16).unwrap();
+        (pool, Link::new(address, &options, ()).unwrap())
+    }
+
+    /// Fault: renewals and watches return to a member over a connection that has died with its machine.
+    #[tokio::test]
+    async fn a_connection_is_given_up_with_that_of_the_link() {
+        let (pool, link) = endpoint();
+        let first = pool.acquire(&link).await.unwrap();
+        first.0.state.send_replace(State::Open(10));
+        assert!(Arc::ptr_eq(&first.0, &pool.acquire(&link).await.unwrap().0));
+        link.reconnect(link.connection());
+        assert!(!Arc::ptr_eq(&first.0, &pool.acquire(&link).await.unwrap().0));
+    }
+
     /// Fault: calls wait for ever for a connection that has failed, or all later calls do.
     #[tokio::test]
     async fn waiting_calls_fail_with_the_call_that_opens_the_connection() {
-        let pool = ChannelPool::new("127.0.0.1:1", &Options::default(), 10, 1 << 16).unwrap();
-        let first = pool.acquire().await.unwrap();
-        let (second, ()) = tokio::join!(biased; pool.acquire(), async { drop(first) });
+        let (pool, link) = endpoint();
+        let first = pool.acquire(&link).await.unwrap();
+        let (second, ()) = tokio::join!(biased; pool.acquire(&link), async { drop(first) });
         assert!(crate::is_unprocessed(&second.err().unwrap()));
-        assert!(pool.acquire().await.is_ok());
+        assert!(pool.acquire(&link).await.is_ok());
     }
 }

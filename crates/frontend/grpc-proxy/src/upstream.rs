@@ -40,6 +40,11 @@ pub enum Lane {
 }
 
 impl Lane {
+    /// Returns a channel to a member with room for a call.
+    pub async fn acquire(self, connection: &Connection) -> Result<PooledChannel, Status> {
+        connection.data().pools[self as usize].acquire(connection).await
+    }
+
     /// Returns the bytes that a member may send for one call before the proxy has read them.
     pub fn window(self) -> u32 {
         match self {
@@ -75,11 +80,6 @@ impl Member {
             pools: [pool(Lane::Waiting)?, pool(Lane::Relayed)?, pool(Lane::Bulk)?],
             liveness: Liveness::default(),
         })
-    }
-
-    /// Returns a channel with room for a call.
-    pub async fn acquire(&self, lane: Lane) -> Result<PooledChannel, Status> {
-        self.pools[lane as usize].acquire().await
     }
 }
 

@@ -48,7 +48,7 @@ async fn relay(
     let attempt = |connection: Connection| {
         let (request, memory) = (Request::from_parts(head.clone(), body()), memory.clone());
         async move {
-            let pooled = connection.data().acquire(lane).await?;
+            let pooled = lane.acquire(&connection).await?;
             let response = upstream::send(pooled.channel(), request).await?;
             Ok(response.map(|body| {
                 let body = MemberBody {

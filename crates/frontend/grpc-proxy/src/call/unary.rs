@@ -188,7 +188,7 @@ impl Call {
         };
         let (response, charge) = if matches!(method, Rpc::Lock | Rpc::Campaign) {
             // These wait without limit, and their cancellation must remove the caller from the queue.
-            let pooled = connection.data().acquire(Lane::Waiting).await?;
+            let pooled = Lane::Waiting.acquire(&connection).await?;
             Box::pin(exchange(pooled.channel())?).await?
         } else {
             let turn = match &self.memory {

@@ -74,7 +74,7 @@ pub(crate) async fn serve(proxy: Arc<Proxy>, request: Request<Body>) -> Result<R
 impl KeepAlives {
     async fn open(&self) -> Result<MemberStream, Status> {
         let attempt = |connection: Connection| async move {
-            let pooled = connection.data().acquire(Lane::Relayed).await?;
+            let pooled = Lane::Relayed.acquire(&connection).await?;
             let request = Request::from_parts(self.head.clone(), self.requests.restart());
             let (head, body) = upstream::send(pooled.channel(), request).await?.into_parts();
             if let Some(status) = Status::from_header_map(&head.headers) {

@@ -325,7 +325,7 @@ impl Watches {
         let requests = futures::stream::iter(ProgressCheck::opening(request)).chain(progress);
         let mut request = Request::new(requests.map(wrap).boxed());
         set_caller(request.metadata_mut(), caller);
-        let pooled = connection.data().acquire(Lane::Waiting).await?;
+        let pooled = Lane::Waiting.acquire(connection).await?;
         let mut client = tonic::client::Grpc::new(pooled.channel())
             .max_decoding_message_size(self.upstream.options().response_bytes_max);
         client
