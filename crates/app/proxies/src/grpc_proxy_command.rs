@@ -18,7 +18,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 use support::UnsafeAllow;
-use tls::{Certificate, KeyPairPaths, Protocol};
+use tls::{AllowedNames, KeyPairPaths, Protocol};
 use tokio::net::TcpListener;
 use tracing::{info, warn};
 
@@ -56,7 +56,7 @@ fn text(error: impl Display) -> String {
 /// Starts the proxy. Returns only after an error.
 async fn start(values: &Values) -> Result<(), String> {
     let registration = registration(values)?;
-    let tls = listener_tls(values)?;
+    let tls = listener_tls(values, protection::allowed_clients(values)?)?;
     let mut cluster = cluster(values).await?;
     let mut allowed = UnsafeAllow::default();
     allowed.add_variable(&std::env::var(UnsafeAllow::VARIABLE).unwrap_or_default())?;
@@ -87,7 +87,8 @@ async fn start(values: &Values) -> Result<(), String> {
             .ok_or_else(|| format!("cannot parse {metrics_address:?}: use http://HOST:PORT"))?;
         let tls = match scheme {
             "http" => None,
-            _ if tls.is_some() => tls.clone(),
+            // The pages give no access to keys, and a scraper has a name of its own.
+            _ if tls.is_some() => listener_tls(values, AllowedNames::Any)?,
             _ => {
                 return Err(format!(
                     "cannot listen on {metrics_address} without --cert-file and --key-file"
@@ -162,9 +163,6 @@ async fn cluster(values: &Values) -> Result<client::Options, String> {
         return Err("no endpoints found; set --endpoints".to_owned());
     }
     let identity = pair(&values.cert, &values.key, "--cert and --key")?;
-    if let Some(identity) = &identity {
-        check_common_name(&identity.certificate)?;
-    }
     let insecure_skip_verify = values.insecure_skip_tls_verify;
     if insecure_skip_verify {
         warn!("--insecure-skip-tls-verify: accepting any certificate of a member; use this only for tests");
@@ -195,20 +193,8 @@ async fn cluster(values: &Values) -> Result<client::Options, String> {
     })
 }
 
-/// Rejects a certificate with a common name. Members could take it for the user of all clients that have no token.
-fn check_common_name(path: &Path) -> Result<(), String> {
-    let name = Certificate::load(path).map_err(text)?.common_name;
-    match name.filter(|name| !name.is_empty()) {
-        Some(name) => Err(format!(
-            "cert has non empty Common Name ({name}): {}",
-            path.display()
-        )),
-        None => Ok(()),
-    }
-}
-
 /// Reads the flags for TLS with clients. `None` without TLS.
-fn listener_tls(values: &Values) -> Result<Option<Arc<tls::Server>>, String> {
+fn listener_tls(values: &Values, allowed: AllowedNames) -> Result<Option<Arc<tls::Server>>, String> {
     let suites = values.listen_cipher_suites.clone();
     let protocol = Protocol::new(&values.tls_min_version, &values.tls_max_version, &suites);
     let protocol = protocol.map_err(text)?;
@@ -234,6 +220,7 @@ fn listener_tls(values: &Values) -> Result<Option<Arc<tls::Server>>, String> {
     };
     options.trusted_ca = trusted_ca;
     options.crl = value::path(&values.client_crl_file);
+    options.allowed = allowed;
     options.protocol = protocol;
     Ok(Some(Arc::new(tls::Server::new(options).map_err(text)?)))
 }

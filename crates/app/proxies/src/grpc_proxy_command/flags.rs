@@ -23,7 +23,7 @@ config::flags! {
     }
     "TLS to the cluster" {
         "cacert" Text, "FILE", "" => Full, "CA certificates for verifying the members";
-        "cert" Text, "FILE", "" => Full, "Client certificate for this proxy, without a common name";
+        "cert" Text, "FILE", "" => Full, "Client certificate for this proxy. If it has a common name, clients need one with the same";
         "key" Text, "FILE", "" => Full, "Private key for --cert";
         "insecure-skip-tls-verify" Bool, "", "false" => Full, "Accept any server certificate (for testing only)";
     }

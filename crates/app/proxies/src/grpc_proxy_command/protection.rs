@@ -2,6 +2,29 @@
 
 use super::flags::Values;
 use support::{Unsafe, UnsafeAllow};
+use tls::{AllowedNames, Certificate};
+
+/// Returns the clients that may connect. Members take the common name of the proxy's certificate for the user of every
+/// request without a token, so only those who could log in as that user themselves get its permissions.
+pub(super) fn allowed_clients(values: &Values) -> Result<AllowedNames, String> {
+    let Some(path) = config::value::path(&values.cert) else {
+        return Ok(AllowedNames::Any);
+    };
+    let name = Certificate::load(&path).map_err(super::text)?.common_name;
+    match name.filter(|name| !name.is_empty()) {
+        None => Ok(AllowedNames::Any),
+        // The beginning is etcd's.
+        Some(name) if values.trusted_ca_file.is_empty() => Err(format!(
+            "cert has non empty Common Name ({name}): {}; every client would act as that user. Set --trusted-ca-file to \
+             admit only clients whose certificate has the same name, or use a certificate without one",
+            path.display()
+        )),
+        Some(name) => {
+            tracing::info!(user = name, "admitting only clients with the name in --cert");
+            Ok(AllowedNames::CommonNames(vec![name]))
+        }
+    }
+}
 
 /// Removes the endpoints that lack the TLS that the flags ask for. Fails if none is left, or if clients are not checked.
 pub(super) fn enforce(
