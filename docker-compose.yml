@@ -11,7 +11,7 @@
 #   Prometheus     http://localhost:9090
 #
 # After a `git pull`, or a change of the alerts or the dashboard, add --build.
-# There is no password, so the ports are open to this machine only. QUORATE_BIND=0.0.0.0 opens them to others.
+# There is no password, so the ports are open to this machine only. QUORATE_BIND=ITS_ADDRESS opens them to others.
 # QUORATE_PROFILE=quick compiles faster, for a slower server. `docker compose up node1 node2 node3` leaves monitoring out.
 # `docker compose --profile replica up -d --wait` adds a replica at localhost:42379. `down` then needs the profile too.
 # QUORATE_STORAGE_BACKEND=fjall changes the storage engine, and keeps the data.
@@ -52,7 +52,9 @@ services:
     environment:
       <<: *environment
       ETCD_NAME: node1
-      ETCD_ADVERTISE_CLIENT_URLS: http://node1:2379
+      # For other containers and for the host, because clients such as go-zero switch to the advertised URLs. Inside a
+      # container, the host's port 2379 would be the container's own member.
+      ETCD_ADVERTISE_CLIENT_URLS: http://node1:2379,http://${QUORATE_BIND:-127.0.0.1}:12379
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://node1:2380
     # The second port is that of scripts/cluster, so that the manual's links work with both.
     ports: ["${QUORATE_BIND:-127.0.0.1}:2379:2379", "${QUORATE_BIND:-127.0.0.1}:12379:2379"]
@@ -65,7 +67,7 @@ services:
     environment:
       <<: *environment
       ETCD_NAME: node2
-      ETCD_ADVERTISE_CLIENT_URLS: http://node2:2379
+      ETCD_ADVERTISE_CLIENT_URLS: http://node2:2379,http://${QUORATE_BIND:-127.0.0.1}:22379
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://node2:2380
     ports: ["${QUORATE_BIND:-127.0.0.1}:22379:2379"]
     volumes: ["node2:/var/lib/etcd"]
@@ -77,7 +79,7 @@ services:
     environment:
       <<: *environment
       ETCD_NAME: node3
-      ETCD_ADVERTISE_CLIENT_URLS: http://node3:2379
+      ETCD_ADVERTISE_CLIENT_URLS: http://node3:2379,http://${QUORATE_BIND:-127.0.0.1}:32379
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://node3:2380
     ports: ["${QUORATE_BIND:-127.0.0.1}:32379:2379"]
     volumes: ["node3:/var/lib/etcd"]
@@ -92,7 +94,7 @@ services:
       <<: *environment
       ETCD_NAME: replica1
       ETCD_REPLICA: "true"
-      ETCD_ADVERTISE_CLIENT_URLS: http://replica1:2379
+      ETCD_ADVERTISE_CLIENT_URLS: http://replica1:2379,http://${QUORATE_BIND:-127.0.0.1}:42379
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://replica1:2380
     ports: ["${QUORATE_BIND:-127.0.0.1}:42379:2379"]
     volumes: ["replica1:/var/lib/etcd"]

@@ -1,12 +1,77 @@
-//! Explains why `--cluster` fails outside the members' network, as on the host of a Compose cluster.
+//! Finds the advertised URLs at which this machine reaches the members.
 
-use futures::future::join_all;
+use crate::advice::plain;
+use client::pb::etcdserverpb::{Member, StatusRequest, StatusResponse};
+use client::{Client, Options};
+use futures::future::{join_all, select_ok};
 use http::Uri;
+use std::net::IpAddr;
 use std::time::Duration;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Returns the URLs at which a member is expected to respond, without those at which a login would lack TLS.
+///
+/// A member in a container can advertise one URL to its network, and a loopback URL to its host. Nobody reaches both, so
+/// the one that works here stands for the member.
+pub(crate) async fn urls(options: &Options, member: &Member) -> Vec<String> {
+    let urls = options.usable(&member.client_urls);
+    let local = urls.iter().filter(|url| is_local(url)).count();
+    if local == 0 || local == urls.len() {
+        return urls;
+    }
+    let found = find(options, member.id, &urls).await;
+    found.map_or(urls, |(url, _)| vec![url])
+}
+
+/// Returns the first URL at which the member responds, and its status, or the reason why there is none.
+pub(crate) async fn find(
+    options: &Options,
+    id: u64,
+    urls: &[String],
+) -> Result<(String, StatusResponse), String> {
+    let asked = urls.iter().map(|url| {
+        Box::pin(async move {
+            let options = Options {
+                endpoints: vec![url.clone()],
+                connect_first: true,
+                ..options.clone()
+            };
+            let limit = options.dial_timeout;
+            let status = async {
+                let client = Client::connect_for_status(options).await?;
+                client.status(StatusRequest {}).await
+            };
+            match timeout(limit, status).await {
+                Ok(Ok(status)) if status.header.is_some_and(|header| header.member_id == id) => {
+                    Ok((url.clone(), status))
+                }
+                Ok(Ok(_)) => Err("another member responds there".to_owned()),
+                Ok(Err(error)) => Err(plain(&error)),
+                Err(_) => Err("no response".to_owned()),
+            }
+        })
+    });
+    match urls.is_empty() {
+        true => Err("it has never started".to_owned()),
+        false => select_ok(asked).await.map(|(found, _)| found),
+    }
+}
+
+/// Returns the host of a URL for TCP.
+fn host(url: &str) -> Option<String> {
+    let url = url.parse::<Uri>().ok()?;
+    let is_tcp = matches!(url.scheme_str(), Some("http" | "https"));
+    Some(url.host().filter(|_| is_tcp)?.trim_matches(['[', ']']).to_owned())
+}
+
+/// Returns whether a URL leads to whichever machine uses it.
+fn is_local(url: &str) -> bool {
+    let is_own = |address: IpAddr| address.is_loopback() || address.is_unspecified();
+    host(url).is_some_and(|host| host == "localhost" || host.parse().is_ok_and(is_own))
+}
 
 /// Warns if this machine can resolve none of the members' client URLs. Healthy members would then all seem to be down.
 pub(crate) async fn warn_if_unresolvable(urls: &[String]) {
@@ -18,12 +83,7 @@ pub(crate) async fn warn_if_unresolvable(urls: &[String]) {
 }
 
 async fn warning(urls: &[String], resolves: impl AsyncFn(&str) -> bool) -> Option<String> {
-    let host = |url: &String| {
-        let url = url.parse::<Uri>().ok()?;
-        let is_tcp = matches!(url.scheme_str(), Some("http" | "https"));
-        Some(url.host().filter(|_| is_tcp)?.trim_matches(['[', ']']).to_owned())
-    };
-    let hosts: Vec<String> = urls.iter().map(host).collect::<Option<_>>()?;
+    let hosts: Vec<String> = urls.iter().map(|url| host(url)).collect::<Option<_>>()?;
     let results = join_all(hosts.iter().map(|host| resolves(host))).await;
     if hosts.is_empty() || results.contains(&true) {
         return None;

@@ -242,14 +242,15 @@ impl Context {
             ))
             .because(error)
         })?;
-        let urls = Vec::from_iter(members.members.iter().flat_map(|member| self.client_urls(member)));
+        let urls = members.members.iter().map(|member| self.client_urls(member));
+        let urls = futures::future::join_all(urls).await.concat();
         crate::advertised::warn_if_unresolvable(&urls).await;
         Ok(urls)
     }
 
-    /// Returns the URLs of a member, without those at which a login would lack TLS if it has others.
-    pub fn client_urls(&self, member: &Member) -> Vec<String> {
-        self.options.usable(&member.client_urls)
+    /// Returns the URLs at which this machine can expect a member to respond.
+    pub async fn client_urls(&self, member: &Member) -> Vec<String> {
+        crate::advertised::urls(&self.options, member).await
     }
 
     /// Returns the options for further connections.

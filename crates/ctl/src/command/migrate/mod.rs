@@ -77,7 +77,7 @@ async fn observe(context: &Context) -> Result<ClusterState> {
     };
     let mut clients = Vec::new();
     for member in &cluster.members {
-        let urls = context.client_urls(member);
+        let urls = context.client_urls(member).await;
         let Some(endpoint) = urls.first() else {
             cluster.status.push(Err("it has never started".to_owned()));
             cluster.programs.push(None);

@@ -10,9 +10,9 @@ use crate::context::{Context, Purpose};
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
 use clap::Subcommand;
-use client::pb::etcdserverpb::{Member, StatusRequest, StatusResponse};
+use client::Client;
+use client::pb::etcdserverpb::{Member, StatusResponse};
 use client::pb::quorate::sites::v1::{StateRequest, StateResponse};
-use client::{Client, Options};
 
 /// Documentation of the commands.
 pub const PAGES: &[Page] = &[
@@ -89,36 +89,10 @@ fn failure(error: client::Error, member: &str) -> Failure {
     Failure::error(reason(&error, member)).because(error)
 }
 
-/// Returns the status of a member from the first of its client URLs at which it responds, or the reason why there is none.
+/// Returns the status of a member, or the reason why there is none.
 async fn status_of(context: &Context, member: &Member) -> std::result::Result<StatusResponse, String> {
-    let asked = member.client_urls.iter().map(|url| {
-        Box::pin(async move {
-            let options = Options {
-                endpoints: vec![url.clone()],
-                connect_first: true,
-                ..context.options()
-            };
-            let limit = options.dial_timeout;
-            let status = async {
-                Client::connect_for_status(options)
-                    .await?
-                    .status(StatusRequest {})
-                    .await
-            };
-            match tokio::time::timeout(limit, status).await {
-                Ok(Ok(status)) if status.header.is_some_and(|header| header.member_id == member.id) => {
-                    Ok(status)
-                }
-                Ok(Ok(_)) => Err("another member responds there".to_owned()),
-                Ok(Err(error)) => Err(plain(&error)),
-                Err(_) => Err("no response".to_owned()),
-            }
-        })
-    });
-    match member.client_urls.is_empty() {
-        true => Err("it has never started".to_owned()),
-        false => futures::future::select_ok(asked).await.map(|(status, _)| status),
-    }
+    let found = crate::advertised::find(&context.options(), member.id, &member.client_urls).await;
+    found.map(|(_, status)| status)
 }
 
 /// Connects to one member, and returns its state. Needs no quorum.

@@ -170,7 +170,7 @@ async fn check_left_out(
         .iter()
         .filter(|it| it.is_learner && site.iter().all(|named| named.id != it.id));
     let asked = left_out.map(|member| async move {
-        let urls = context.client_urls(member);
+        let urls = context.client_urls(member).await;
         let url = urls.first()?;
         let (_, state) = timeout(LEFT_OUT_TIMEOUT, state_at(context, url))
             .await

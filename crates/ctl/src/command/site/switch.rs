@@ -106,10 +106,10 @@ fn find(members: &[Member], word: &str) -> Result<u64> {
 
 /// A member with another `--max-learners` may have rejected an addition, and would count other voters.
 async fn check_settings(context: &Context, members: &[Member]) -> Result {
-    let ask = |member: &'_ Member| {
-        let (id, url) = (member.id, context.client_urls(member).into_iter().next());
+    let ask = async |member: &Member| {
+        let urls = context.client_urls(member).await;
         // The leader reports a member that does not respond.
-        async move { Some((id, state_at(context, &url?).await.ok()?.1)) }
+        Some((member.id, state_at(context, urls.first()?).await.ok()?.1))
     };
     let states = futures::future::join_all(members.iter().map(ask)).await;
     let states: Vec<_> = states.into_iter().flatten().collect();

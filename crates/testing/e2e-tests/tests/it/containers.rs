@@ -97,3 +97,31 @@ fn settings_reach_a_script_unchanged() {
         .unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout), format!("{name}.etcd"));
 }
+
+/// Fault: `--cluster` fails in a Compose cluster, whose members advertise one URL to their network and one to the host.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_is_reached_at_the_url_that_works_from_here() {
+    let mut cluster = e2e_tests::Setup::default().prepare(3);
+    for (number, member) in cluster.members.iter_mut().enumerate() {
+        let urls = format!("http://node{number}.invalid:2379,{}", member.endpoint());
+        member.replace_flag(
+            "advertise-client-urls",
+            &[format!("--advertise-client-urls={urls}")],
+        );
+    }
+    cluster.start_all();
+    cluster.wait_ready().await;
+    let endpoint = cluster.members[0].endpoint();
+    let ctl = |line: &str| {
+        let mut ctl = Command::new(binary("QUORATECTL_BIN", "quoratectl"));
+        let output = ctl.env("ETCDCTL_ENDPOINTS", &endpoint).args(line.split(' '));
+        output.output().unwrap()
+    };
+    for line in ["endpoint status --cluster", "defrag --cluster"] {
+        let output = ctl(line);
+        let lines = String::from_utf8_lossy(&output.stdout).lines().count();
+        assert!(output.status.success() && lines == 3, "{line}: {output:?}");
+    }
+    cluster.members[2].kill();
+    assert!(!ctl("endpoint status --cluster").status.success());
+}
