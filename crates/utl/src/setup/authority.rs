@@ -43,6 +43,8 @@ seeded_bugs::declare! {
         ClientServes,
         /// A member's certificate identifies the user with the member's name.
         MemberIsUser,
+        /// The certificate of an application's proxy is good for other hosts.
+        ProxyServesOthers,
     }
 }
 
@@ -262,6 +264,24 @@ impl Authority {
             })?;
         Ok(pair(file, pem, &key))
     }
+}
+
+/// Returns the certificate and the key with which a proxy serves its application.
+///
+/// No CA signs it, because the application could then pose as a member, or as the proxy of its neighbor. The application
+/// trusts the certificate itself, and reads it only when it starts, so it lasts as long as a CA.
+#[seeded_bug(TrustBug::ProxyServesOthers, LOOPBACK.map(str::to_owned) => ["localhost", "127.0.0.1", "10.0.0.1"].map(str::to_owned))]
+pub(super) fn proxy(file: &str, now_secs: i64) -> Result<Files> {
+    let key = KeyPair::generate().map_err(Failure::error)?;
+    let mut params = CertificateParams::new(LOOPBACK.map(str::to_owned)).map_err(Failure::error)?;
+    params.distinguished_name = subject(&format!("proxy {}", label(&key)), false);
+    params.not_before = time(now_secs - LEEWAY_SECS);
+    params.not_after = time(now_secs + CA_DAYS * DAY_SECS);
+    params.is_ca = IsCa::ExplicitNoCa;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![ServerAuth];
+    let pem = params.self_signed(&key).map_err(Failure::error)?.pem();
+    Ok(pair(file, pem, &key))
 }
 
 /// Returns the first certificate of a file, or the end of a sentence about that file.

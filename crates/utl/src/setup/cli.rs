@@ -20,11 +20,11 @@ pub(crate) struct Setup {
 pub(crate) enum Command {
     /// Create the certificates and configuration files for a new cluster
     Cluster(Cluster),
-    /// Print a shell script that installs a member's files on its machine
+    /// Print a shell script that installs a member, or an application's proxy, on its machine
     Installer(Installer),
     /// Create the files for a member that joins the cluster later
     Member(Member),
-    /// Issue a certificate for an application or a person
+    /// Issue a certificate for an application or a person, and prepare its proxy
     Client(Client),
     /// Issue new certificates before the old ones expire, or after one has leaked
     Renew(Renew),
@@ -101,11 +101,17 @@ pub(crate) const PAGES: &[Page] = &[
     },
     Page {
         path: "setup installer",
-        args: &[("NAME", "Name of the member")],
-        examples: &[(
-            "Install a member's files, or its renewed certificates",
-            "quorateutl setup installer node1 | ssh root@10.0.0.1 sh",
-        )],
+        args: &[("NAME", "Name of the member or the application")],
+        examples: &[
+            (
+                "Install a member's files, or its renewed certificates",
+                "quorateutl setup installer node1 | ssh root@10.0.0.1 sh",
+            ),
+            (
+                "Install an application's certificate, and start its proxy",
+                "quorateutl setup installer shop | ssh root@10.0.1.1 sh",
+            ),
+        ],
     },
     Page {
         path: "setup member",

@@ -191,11 +191,11 @@ impl Folder {
         Ok(pairs)
     }
 
-    /// Returns the files of a member, including those that the operator has added.
-    pub(super) fn member_files(&self, name: &str) -> Result<Files> {
-        let files = entries(&self.path(MEMBERS, name), false)?.into_iter();
+    /// Returns the files of a member or a client, including those that the operator has added.
+    pub(super) fn contents(&self, group: &str, name: &str) -> Result<Files> {
+        let files = entries(&self.path(group, name), false)?.into_iter();
         files
-            .map(|file| Ok((file.clone(), self.read(MEMBERS, name, &file)?)))
+            .map(|file| Ok((file.clone(), self.read(group, name, &file)?)))
             .collect()
     }
 

@@ -1,13 +1,13 @@
-//! Packs a member's folder into a shell script. It reaches the machine through a pipe, so no key is left in a temporary
+//! Packs the folder of a member or an application into a shell script. It reaches the machine through a pipe, so no key is left in a temporary
 //! file or appears in a list of processes.
 
 use super::authority::{self, CA, PEER, PEER_CA, SERVER};
 use super::cli::DEFAULT_DIR;
-use super::folder::{Folder, MEMBERS, RECORDS};
+use super::folder::{CLIENTS, Folder, MEMBERS, RECORDS};
 use super::founding::{PERMIT, Permit};
-use super::records;
 use super::revocations::{LIST, Revocations};
 use super::texts::{self, host};
+use super::{ROOT, proxy, records};
 use crate::member::quote;
 use crate::{Result, cli};
 use ctl::{Failure, write_out};
@@ -20,6 +20,9 @@ use std::time::Duration;
 /// Together, the time that `ssh` gets to connect, including a password prompt.
 const READER_CHECKS: u64 = 600;
 const READER_INTERVAL: Duration = Duration::from_millis(100);
+
+/// `useradd` allows 32 bytes, and the account's name begins with `quorate-`.
+const APPLICATION_BYTES_MAX: usize = 24;
 
 /// A script that is ready to be printed. If it may create the cluster, that is on record already.
 pub(super) struct Script {
@@ -89,7 +92,7 @@ pub(super) fn protect_output() -> Result {
     Ok(())
 }
 
-/// Returns the line that installs a member, for the list of next steps.
+/// Returns the line that installs a member or an application, for the list of next steps.
 pub(super) fn command(dir: &Path, name: &str, host: &str) -> String {
     let mut flag = String::new();
     if dir != Path::new(DEFAULT_DIR) {
@@ -102,28 +105,78 @@ pub(super) fn command(dir: &Path, name: &str, host: &str) -> String {
 }
 
 pub(super) fn script(folder: Folder, args: &[String], now_secs: i64) -> Result<Script> {
-    let members = folder.names(MEMBERS)?;
-    let name = match args {
-        [name] if members.contains(name) => name,
-        _ => {
-            let known = members.join(", ");
-            return Err(Failure::arguments(format!("name one of the members: {known}")));
-        }
-    };
-    let revocations = Revocations::load(&folder)?;
-    for pair in [SERVER, PEER] {
-        check_pair(&folder, name, pair, &revocations, now_secs)?;
+    let (members, mut applications) = (folder.names(MEMBERS)?, folder.names(CLIENTS)?);
+    applications.retain(|name| name != ROOT && !members.contains(name));
+    match args {
+        [name] if members.contains(name) => member_script(folder, name, now_secs),
+        [name] if applications.contains(name) => application_script(folder, name, now_secs),
+        _ => Err(Failure::arguments(format!(
+            "name one of the members or applications: {}",
+            [members, applications].concat().join(", ")
+        ))),
     }
-    let mut files = folder.member_files(name)?;
+}
+
+/// Returns a script, which makes these calls of the functions in `body`.
+fn assemble(body: &str, calls: &str) -> String {
+    let common = include_str!("installer_common.sh");
+    format!("{body}\n{common}\n# One block, so that a script that was cut off does nothing.\n{{\n{calls}}}\n")
+}
+
+/// Checks the certificates of a folder, and returns the calls that stage its files.
+fn stage(folder: &Folder, group: &str, name: &str, pairs: &[&str], now_secs: i64) -> Result<String> {
+    let revocations = Revocations::load(folder)?;
+    for pair in pairs {
+        check_pair(folder, group, name, pair, &revocations, now_secs)?;
+    }
+    let mut files = folder.contents(group, name)?;
     if let Some(list) = revocations.newest_copy(name)? {
         files.retain(|(file, _)| file != LIST);
         files.push((LIST.to_owned(), list.clone()));
     }
+    let call = |(file, text): &(String, String)| format!("stage {} {}\n", quote(file), quote(text));
+    Ok(files.iter().map(call).collect())
+}
+
+fn application_script(folder: Folder, name: &str, now_secs: i64) -> Result<Script> {
+    let path = folder.path(CLIENTS, name);
+    if !path.join(proxy::SCRIPT).exists() {
+        return Err(Failure::error(format!(
+            "{} has no proxy; run `setup renew {name}` to add one",
+            path.display()
+        )));
+    }
+    if name.len() > APPLICATION_BYTES_MAX || name.contains('@') {
+        return Err(Failure::error(format!(
+            "the installer creates an account for the application, so its name can have at most {APPLICATION_BYTES_MAX} \
+             characters and no @. Copy {} to the machine yourself, and run its {}",
+            path.display(),
+            proxy::SCRIPT
+        )));
+    }
+    let mut known = folder.certificates(&path.join(format!("{CA}.pem")))?;
+    known.extend(folder.certificates(&folder.dir().join(RECORDS).join(records::AUTHORITIES))?);
+    let calls = format!(
+        "KNOWN_CAS={}\nbegin {}\n{}finish {}\n",
+        quote(&String::from_iter(known.into_iter().map(|ca| ca.pem))),
+        quote(name),
+        stage(&folder, CLIENTS, name, &[name, &proxy::stem(name)], now_secs)?,
+        quote(&proxy::address(&folder, name)?.to_string()),
+    );
+    Ok(Script {
+        text: assemble(include_str!("client_installer.sh"), &calls),
+        folder,
+        unused_permit: None,
+    })
+}
+
+fn member_script(folder: Folder, name: &str, now_secs: i64) -> Result<Script> {
+    let files = stage(&folder, MEMBERS, name, &[SERVER, PEER], now_secs)?;
     let peers = folder.peers()?;
     let others = peers.iter().filter(|(other, _)| *other != name);
     let others = others.map(|(other, url)| quote(&format!("{other}={}", host(url))));
-    let mut calls = format!(
-        "CA_PREFIX={}\nKNOWN_CAS={}\nbegin {} {} {} {}\n",
+    let calls = format!(
+        "CA_PREFIX={}\nKNOWN_CAS={}\nbegin {} {} {} {}\n{files}",
         quote(authority::CA_PREFIX),
         quote(&known_authorities(&folder, name)?),
         quote(name),
@@ -131,9 +184,6 @@ pub(super) fn script(folder: Folder, args: &[String], now_secs: i64) -> Result<S
         quote(host(&peers[name])),
         Vec::from_iter(others).join(" "),
     );
-    for (file, text) in files {
-        calls += &format!("stage {} {}\n", quote(&file), quote(&text));
-    }
 
     let path = folder.dir().join(RECORDS).join(PERMIT);
     let before = folder.read_optional(&path)?.unwrap_or_default();
@@ -148,14 +198,13 @@ pub(super) fn script(folder: Folder, args: &[String], now_secs: i64) -> Result<S
     }
     // A setup from version 0.5 has no records.
     let [records, path] = [&folder.dir().join(RECORDS), &path].map(|path| quote(&path.to_string_lossy()));
-    let text = format!(
-        "{}\n# One block, so that a script that was cut off does nothing.\n{{\nMAY_CREATE_UNTIL={}\nALLOW={}\n{calls}finish\n}}\n",
-        include_str!("installer.sh"),
+    let calls = format!(
+        "MAY_CREATE_UNTIL={}\nALLOW={}\n{calls}finish\n",
         permit.map_or(0, |permit| permit.expiry_secs()),
         quote(&format!("mkdir -p {records} && date +%s >{path}")),
     );
     Ok(Script {
-        text,
+        text: assemble(include_str!("installer.sh"), &calls),
         folder,
         unused_permit: after.map(|_| before),
     })
@@ -176,10 +225,17 @@ fn known_authorities(folder: &Folder, name: &str) -> Result<String> {
     Ok(known.into_iter().map(|ca| ca.pem).collect())
 }
 
-/// A running member would keep its old certificate, and fail only at its next start.
-fn check_pair(folder: &Folder, name: &str, pair: &str, revocations: &Revocations, now_secs: i64) -> Result {
-    let certificate = folder.certificate(MEMBERS, name, pair)?;
-    let key = authority::public_key(folder.read(MEMBERS, name, &format!("{pair}.key"))?.as_bytes());
+/// A running program would keep its old certificate, and fail only at its next start.
+fn check_pair(
+    folder: &Folder,
+    group: &str,
+    name: &str,
+    pair: &str,
+    revocations: &Revocations,
+    now_secs: i64,
+) -> Result {
+    let certificate = folder.certificate(group, name, pair)?;
+    let key = authority::public_key(folder.read(group, name, &format!("{pair}.key"))?.as_bytes());
     let fault = if key.as_ref() != Some(certificate.public_key()) {
         "does not match its key"
     } else if certificate.not_after().0 <= now_secs {

@@ -15,11 +15,6 @@ LOGS=/var/log/quorate
 # that a failed installation can be repeated.
 TICKET=$ETC/.new-cluster
 
-fail() {
-    echo "Error: $*" >&2
-    exit 1
-}
-
 # has_setting KEY VALUE [FILE]: succeeds if a configuration has it, by default the installed one.
 has_setting() { sed -e 's/#.*//' -e "s/[\"' \r]//g" "${3:-$CONFIG}" 2>/dev/null | grep -qxF "$1:$2"; }
 
@@ -93,9 +88,6 @@ forbid_new_cluster() {
     fi
 }
 
-# revoked FILE: prints the serial numbers on a revocation list.
-revoked() { [ ! -e "$1" ] || sed -n 's/^revoked \([0-9a-f]*\).*/\1/p' "$1"; }
-
 # is_own_list FILE: succeeds if the operator has written a revocation list, or has added to the two of the setup's CAs.
 is_own_list() {
     [ -s "$1" ] && ! { grep -q '^Written by .quorateutl setup' "$1" && [ "$(grep -c -e '-----BEGIN' "$1")" -le 2 ]; }
@@ -117,9 +109,6 @@ keep_revocations() {
                 "the folder \"records\" of yours as $NAME.crl, run \"quorateutl setup renew $NAME\", and try again."
     done
 }
-
-# Prints each certificate of its input as one line.
-certificates() { tr -d ' \r' | awk '/^-----BEGIN/ { text = ""; next } /^-----ENDCERT/ { print text } { text = text $0 }'; }
 
 # The setup's own certificates must not replace those of a CA that it does not know.
 keep_authorities() {

@@ -3,7 +3,7 @@
 //! ```text
 //! DIR/ca/              the two certificate authorities, which never leave the workstation
 //! DIR/members/NAME/    the contents of /etc/quorate on that machine
-//! DIR/clients/NAME/    a client's certificate, and the environment for quoratectl
+//! DIR/clients/NAME/    a client's certificate, the environment for quoratectl, and the files of its proxy
 //! DIR/records/         all issued certificates, the revocation list, and the permission to create the cluster
 //! ```
 //!
@@ -20,7 +20,8 @@
 //! | `provenance` | protects certificates that the setup has not issued |
 //! | `founding` | decides which installers may create the cluster; no I/O |
 //! | `member`, `renew` | add members; renew and revoke certificates |
-//! | `installer` | packs a member's folder into a shell script |
+//! | `proxy` | prepares the gRPC proxy of an application |
+//! | `installer` | packs the folder of a member or an application into a shell script |
 
 mod authority;
 pub(crate) mod cli;
@@ -30,6 +31,7 @@ mod installer;
 mod member;
 mod names;
 mod provenance;
+mod proxy;
 mod records;
 mod renew;
 mod revocations;
@@ -103,9 +105,14 @@ fn cluster(dir: &Path, flags: &cli::Cluster, validity: Validity) -> Result<Strin
         files.extend([(CONFIG.to_owned(), config), list.clone()]);
         folders.push((Path::new(MEMBERS).join(&machine.name), files));
     }
+    let mut ports = proxy::Ports::default();
     for name in &clients {
-        let files = client_files(dir, &authorities, name, true, &endpoints, validity)?;
+        let mut files = client_files(dir, &authorities, name, true, &endpoints, validity)?;
         records.add(&files);
+        if name != ROOT {
+            files.extend(proxy::create(name, &mut ports, validity.now_secs)?);
+            files.push(list.clone());
+        }
         folders.push((Path::new(CLIENTS).join(name), files));
     }
     records.add_authorities(&authorities);
@@ -158,12 +165,21 @@ fn client(folder: &Folder, flags: &cli::Client, validity: Validity) -> Result<St
         validity,
     )?;
     update.add(CLIENTS, name, files);
+    if name != ROOT {
+        let mut ports = proxy::Ports::load(folder)?;
+        update.add_proxy(name, proxy::create(name, &mut ports, validity.now_secs)?);
+    }
     let mut text = format!(
         "Created {}. Give this folder to the application, and create its user:\n  \
          quoratectl user add {name}{} --prefix {name}/\n",
         path.display(),
         if is_user { " --no-password" } else { "" }
     );
+    if name != ROOT && !folder.path(MEMBERS, name).exists() {
+        text +=
+            "To install the folder on the application's machine, with a proxy that hides failed members:\n";
+        text += &installer::command(folder.dir(), name, "ADDRESS");
+    }
     let identifies_user = |earlier: &x509::Certificate| {
         authority::hosts(earlier).is_empty()
             && earlier.not_after().0 > validity.now_secs

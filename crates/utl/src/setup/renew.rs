@@ -5,7 +5,7 @@ use super::folder::{CLIENTS, Folder, MEMBERS, RECORDS};
 use super::records::ISSUED;
 use super::texts::{self, CONFIG};
 use super::update::Update;
-use super::{cli, installer};
+use super::{ROOT, cli, installer, proxy};
 use crate::Result;
 use ctl::Failure;
 
@@ -39,11 +39,15 @@ pub(super) fn run(folder: &Folder, flags: &cli::Renew, validity: Validity) -> Re
         let files = update.authorities.member(name, &hosts, validity)?;
         update.add(MEMBERS, name, files);
     }
-    let mut copies = String::new();
+    let (mut copies, mut ports) = (String::new(), proxy::Ports::load(folder)?);
     for name in clients.iter().filter(|name| is_wanted(name)) {
         let is_user = folder.certificate(CLIENTS, name, name)?.common_name().is_some();
         let files = update.authorities.client(name, is_user, validity)?;
         update.add(CLIENTS, name, files);
+        if name != ROOT {
+            let files = proxy::renew(folder, name, &mut ports, flags.revoke, validity.now_secs)?;
+            update.add_proxy(name, files);
+        }
         copies += &format!("  {}\n", folder.path(CLIENTS, name).display());
     }
 
@@ -76,7 +80,9 @@ pub(super) fn run(folder: &Folder, flags: &cli::Renew, validity: Validity) -> Re
         }
     }
     if !copies.is_empty() {
-        text += &format!("\nGive the clients their new folders:\n{copies}");
+        text += &format!(
+            "\nGive the clients their new folders, or repeat their installers, and restart them:\n{copies}"
+        );
     }
     if flags.revoke {
         text += &limits(folder, &update, wanted);

@@ -2,11 +2,12 @@
 //! has been read, issued and checked.
 
 use super::authority::{Authorities, Files, Validity};
-use super::folder::{Folder, MEMBERS, RECORDS};
+use super::folder::{CLIENTS, Folder, MEMBERS, RECORDS};
 use super::provenance::{Changes, Check};
 use super::records::Records;
 use super::revocations::{LIST, Revocations};
 use crate::Result;
+use std::collections::BTreeMap;
 
 pub(super) struct Update<'a> {
     folder: &'a Folder,
@@ -15,6 +16,8 @@ pub(super) struct Update<'a> {
     pub records: Records,
     pub revocations: Revocations,
     folders: Changes,
+    /// By the name of the client. Their certificates are not from the CAs, and so are not recorded.
+    proxies: BTreeMap<String, Files>,
 }
 
 impl Update<'_> {
@@ -26,6 +29,7 @@ impl Update<'_> {
             revocations: Revocations::load(folder)?,
             authorities,
             folders: Changes::new(),
+            proxies: BTreeMap::new(),
         })
     }
 
@@ -33,6 +37,11 @@ impl Update<'_> {
     pub(super) fn add(&mut self, group: &'static str, name: &str, files: Files) {
         let entry = self.folders.entry((group, name.to_owned()));
         entry.or_default().extend(files);
+    }
+
+    /// Adds files for the proxy of a client, which gets the current revocation list with them.
+    pub(super) fn add_proxy(&mut self, name: &str, files: Files) {
+        self.proxies.insert(name.to_owned(), files);
     }
 
     /// Returns warnings, for the end of the command's output.
@@ -56,6 +65,10 @@ impl Update<'_> {
             if *group == MEMBERS {
                 files.push((LIST.to_owned(), list.clone()));
             }
+        }
+        for (name, mut files) in std::mem::take(&mut self.proxies) {
+            files.push((LIST.to_owned(), list.clone()));
+            self.add(CLIENTS, &name, files);
         }
         // The records come first, so that an interruption leaves no certificate that cannot be revoked.
         let mut records = self.records.files();

@@ -21,6 +21,23 @@ localize() {
 
 cat >systemctl <<'END'
 #!/bin/bash
+# The unit of a proxy.
+unit=/etc/systemd/system/${*: -1}
+if [[ $1 = *start && -f $unit ]]; then
+    state=/var/lib/${unit##*/}
+    [ "$1" = restart ] || ! kill -0 "$(cat "$state.pid")" 2>/dev/null || exit 0
+    while kill "$(cat "$state.pid")"; do sleep 0.05; done 2>/dev/null
+    user=$(sed -n 's/^User=//p' "$unit")
+    : >"$state.log"
+    (
+        setpriv --reuid "$user" --regid "$user" --clear-groups $(sed -n 's/^ExecStart=//p' "$unit") &
+        echo $! >"$state.pid"
+        wait
+        echo ended
+    ) </dev/null >>"$state.log" 2>&1 &
+    until grep -q 'started gRPC proxy' "$state.log"; do ! grep -qx ended "$state.log" && sleep 0.05 || exit 1; done
+    exit
+fi
 is_running() { kill -0 "$(cat /var/lib/pid)"; } 2>/dev/null
 case $1 in
 stop | restart | disable) while is_running; do kill "$(cat /var/lib/pid)"; sleep 0.2; done ;;&
@@ -59,7 +76,7 @@ OLD_PROGRAMS=bin
 # boot NUMBER: creates the machine 10.0.0.NUMBER.
 boot() {
     local home=$WORK/10.0.0.$1 pid program
-    mkdir -p "$home"/{lib/quorate,lib/bin,log,etc/quorate,etc/cron.d,packages/OLD,packages/NEW,bucket,local,root}
+    mkdir -p "$home"/{lib/quorate,lib/bin,log,etc/quorate,etc/cron.d,etc/systemd/system,packages/OLD,packages/NEW,bucket,local,root}
     cp "$REPOSITORY/config/package/quorate.yaml" "$home/etc/quorate"
     cp -a /etc/{alternatives,ld.so.cache,nsswitch.conf} "$home/etc" 2>/dev/null || true
     printf '%s\n' root:x:0:0::/:/bin/sh quorate:x:4711:4711::/:/bin/false >"$home/etc/passwd"

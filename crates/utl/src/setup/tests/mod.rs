@@ -1,6 +1,7 @@
 //! Runs the commands on a real directory, and judges the files as members and clients would.
 
 mod provenance;
+mod proxy;
 mod revocation;
 
 use super::authority::{TrustBug, parse};
@@ -98,10 +99,14 @@ fn check_trust() -> Result<(), String> {
                 accepts("clients/shop/ca.pem", Purpose::Server),
                 is_client.then(|| certificate.common_name()),
             );
+            if file.ends_with("-proxy.pem") && certificate.is_valid_for("10.0.0.1") {
+                return Err(format!("{file} is valid for another machine"));
+            }
             let expected = match file.rsplit('/').next().unwrap() {
                 "peer.pem" => (true, false, None),
                 "server.pem" => (false, true, Some(None)),
                 "web.pem" => (false, false, Some(None)),
+                "shop-proxy.pem" | "web-proxy.pem" => (false, false, None),
                 other => (false, false, Some(other.strip_suffix(".pem"))),
             };
             if found != expected {
@@ -182,7 +187,7 @@ fn a_repeated_command_or_bad_input_changes_nothing() {
         ("renew --revoke", "needs the names"),
         ("renew shop nobody --revoke", "no member or client nobody"),
         ("renew --days 0", "--days"),
-        ("installer shop", "007, a, root"),
+        ("installer nobody", "007, a, root, shop"),
     ] {
         let error = workstation.run(line).unwrap_err();
         assert!(error.contains(cause), "{line}: {error}");

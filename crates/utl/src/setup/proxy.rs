@@ -1,0 +1,103 @@
+//! The gRPC proxy that runs next to an application. It notices a dead member on behalf of libraries that can't.
+//!
+//! It presents the application's certificate to the cluster, and therefore admits only clients with that name.
+
+use super::authority::{self, Files};
+use super::folder::{CLIENTS, Folder};
+use super::revocations::LIST;
+use super::texts::ENVIRONMENT;
+use crate::Result;
+use ctl::Failure;
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddr};
+
+pub(super) const SCRIPT: &str = "proxy.sh";
+/// Follows the port that a proxy has by default.
+const FIRST_PORT: u16 = 23791;
+const ADDRESS: &str = "address=";
+
+/// The ports of a setup's proxies. They differ, so that any applications can share a machine.
+#[derive(Default)]
+pub(super) struct Ports(BTreeSet<u16>);
+
+impl Ports {
+    pub(super) fn load(folder: &Folder) -> Result<Ports> {
+        let names = folder.names(CLIENTS)?;
+        let addresses = names.iter().filter_map(|name| address(folder, name).ok());
+        Ok(Ports(addresses.map(|address| address.port()).collect()))
+    }
+
+    fn take(&mut self) -> Result<u16> {
+        let free = (FIRST_PORT..=u16::MAX).find(|port| self.0.insert(*port));
+        free.ok_or_else(|| Failure::error("no port is left for another proxy"))
+    }
+}
+
+/// Returns the name of the proxy's certificate and key, without the extension.
+pub(super) fn stem(client: &str) -> String {
+    format!("{client}-proxy")
+}
+
+/// Returns the address in a client's script, which the operator may have changed.
+pub(super) fn address(folder: &Folder, client: &str) -> Result<SocketAddr> {
+    let script = folder.read(CLIENTS, client, SCRIPT)?;
+    let address = script.lines().find_map(|line| line.strip_prefix(ADDRESS));
+    address
+        .and_then(|address| address.trim().parse().ok())
+        .ok_or_else(|| {
+            Failure::error(format!(
+                "{} needs a line such as {ADDRESS}127.0.0.1:{FIRST_PORT}",
+                folder.path(CLIENTS, client).join(SCRIPT).display()
+            ))
+        })
+}
+
+/// Returns the files of a new proxy.
+pub(super) fn create(client: &str, ports: &mut Ports, now_secs: i64) -> Result<Files> {
+    let mut files = authority::proxy(&stem(client), now_secs)?;
+    files.push(script(client, ports)?);
+    Ok(files)
+}
+
+/// Returns the files that a renewal adds to a client's folder. A running application keeps trusting the certificate that it
+/// has read, so only a leak replaces it.
+pub(super) fn renew(
+    folder: &Folder,
+    client: &str,
+    ports: &mut Ports,
+    has_leaked: bool,
+    now_secs: i64,
+) -> Result<Files> {
+    let lacks = |file: &str| !folder.path(CLIENTS, client).join(file).exists();
+    let (stem, mut files) = (stem(client), Files::new());
+    if has_leaked || lacks(&format!("{stem}.pem")) || lacks(&format!("{stem}.key")) {
+        files.extend(authority::proxy(&stem, now_secs)?);
+    }
+    if lacks(SCRIPT) {
+        files.push(script(client, ports)?);
+    }
+    Ok(files)
+}
+
+fn script(client: &str, ports: &mut Ports) -> Result<(String, String)> {
+    let (address, stem) = (
+        SocketAddr::from((Ipv4Addr::LOCALHOST, ports.take()?)),
+        stem(client),
+    );
+    let text = format!(
+        r#"# Runs a proxy that keeps the leases and watches of {client} when a member fails. Start it with: sh {SCRIPT}
+# The application connects to this address with {client}.pem and {client}.key, and trusts {stem}.pem.
+{ADDRESS}{address}
+set -e
+folder=$(cd -- "$(dirname -- "$0")" >/dev/null && pwd)
+. "$folder/{ENVIRONMENT}"
+exec quorate grpc-proxy start --listen-addr "$address" --advertise-client-url "https://$address" \
+    --cert-file "$folder/{stem}.pem" --key-file "$folder/{stem}.key" \
+    --trusted-ca-file "$ETCDCTL_CACERT" --client-crl-file "$folder/{LIST}" \
+    --endpoints "$ETCDCTL_ENDPOINTS" --endpoints-auto-sync-interval 1m \
+    --dial-keepalive-time 10s --dial-keepalive-timeout 10s \
+    --cacert "$ETCDCTL_CACERT" --cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY" "$@"
+"#
+    );
+    Ok((SCRIPT.to_owned(), text))
+}

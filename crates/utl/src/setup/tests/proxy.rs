@@ -1,0 +1,81 @@
+//! The files of the proxies that run next to applications.
+
+use super::*;
+
+fn port(workstation: &Workstation, name: &str) -> String {
+    let script = workstation.read(&format!("clients/{name}/proxy.sh"));
+    let line = script.lines().find(|line| line.starts_with("address="));
+    line.unwrap().rsplit(':').next().unwrap().to_owned()
+}
+
+/// Fault: two applications can't share a machine.
+#[test]
+fn each_proxy_has_a_port_of_its_own() {
+    let workstation = Workstation::with("cluster a=10.0.0.1 --client shop,web");
+    workstation.run("client proxy").unwrap();
+    for name in ["shop", "web"] {
+        fs::remove_file(workstation.path(&format!("clients/{name}/proxy.sh"))).unwrap();
+    }
+    assert!(
+        workstation
+            .run("installer shop")
+            .unwrap_err()
+            .contains("setup renew shop")
+    );
+    workstation.run("client billing").unwrap();
+    workstation.run("renew").unwrap();
+    let ports = ["billing", "shop", "proxy", "web"].map(|name| port(&workstation, name));
+    assert_eq!(ports, ["23791", "23792", "23793", "23794"]);
+    assert!(!workstation.path("clients/root/proxy.sh").exists());
+    assert!(workstation.run("installer root").is_err());
+}
+
+/// Fault: a running application loses its proxy in a renewal, or a leaked certificate gets in through the proxy.
+#[test]
+fn only_a_revocation_replaces_the_certificate_of_a_proxy() {
+    let workstation = Workstation::with(THREE);
+    let read = |file: &str| workstation.read(&format!("clients/shop/{file}"));
+    let (proxy, leaked) = (read("shop-proxy.pem"), parse(&read("shop.pem")).unwrap());
+    workstation.run("renew").unwrap();
+    assert_eq!(read("shop-proxy.pem"), proxy);
+    let own = "clients/shop/shop-proxy.pem";
+    assert!(workstation.accepts(own, own, Purpose::Server, NOW + 3650 * DAY));
+
+    let printed = workstation.run("renew shop --revoke").unwrap();
+    assert!(
+        printed.contains("Revoked 2 certificates") && !printed.contains("Warning"),
+        "{printed}"
+    );
+    assert_ne!(read("shop-proxy.pem"), proxy);
+    assert!(read(LIST).contains(&authority::hex(leaked.serial())));
+}
+
+#[test]
+fn the_installer_of_an_application_has_only_its_own_keys() {
+    let workstation = Workstation::with(THREE);
+    let script = workstation.run("installer shop").unwrap();
+    for (path, key) in workstation
+        .files()
+        .iter()
+        .filter(|(_, text)| text.contains("PRIVATE"))
+    {
+        assert_eq!(
+            script.contains(key),
+            path.parent().unwrap().ends_with("clients/shop"),
+            "{path:?}"
+        );
+    }
+    workstation.run("client ann@example.com").unwrap();
+    assert!(
+        workstation
+            .run("installer ann@example.com")
+            .unwrap_err()
+            .contains("no @")
+    );
+    assert!(
+        workstation
+            .run_at("installer shop", NOW + 400 * DAY)
+            .unwrap_err()
+            .contains("expired")
+    );
+}
