@@ -44,3 +44,33 @@ async fn python_client_works() {
         .arg(programs().join("python/main.py"))
         .env("PORT", members[0].client_port.to_string()));
 }
+
+/// Fault: the manual's lock admits a second holder, or its holder doesn't notice a loss.
+#[needs(python_client)]
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lock_module_for_python_works() {
+    let python = std::env::var_os("QUORATE_PYTHON").expect("QUORATE_PYTHON names an interpreter");
+    let tutorial = programs().join("../../../../docs/tutorials/code/python");
+    // The two Python clients need different versions of protobuf.
+    let environment = tempfile::tempdir().unwrap();
+    run(Command::new(python).args(["-m", "venv"]).arg(environment.path()));
+    let python = environment.path().join("bin/python");
+    run(Command::new(&python)
+        .args(["-m", "pip", "install", "--quiet", "--requirement"])
+        .arg(tutorial.join("requirements.txt")));
+    let cluster = Cluster::start(1).await;
+    let script = |path| {
+        let mut command = Command::new(&python);
+        command
+            .arg("-B")
+            .arg(path)
+            .env("PYTHONPATH", &tutorial)
+            .env("CTL", e2e_tests::binary("QUORATECTL_BIN", "quoratectl"))
+            .env("PORT", cluster.members[0].client_port.to_string());
+        command
+    };
+    run(&mut script(programs().join("python/lock.py")));
+    run(script(tutorial.join("lock.py"))
+        .args(["worker", "0"])
+        .env("ETCDCTL_ENDPOINTS", &cluster.endpoints()[0]));
+}
