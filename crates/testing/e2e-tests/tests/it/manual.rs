@@ -341,7 +341,7 @@ fn procedure_steps(page: &str) -> Vec<Step> {
             "console" => found.extend(steps(&format!("```\n{text}```"))),
             "sh" | "yaml" | "ini" => found.push(step(&text)),
             "text" if pair[0].trim().is_empty() => found.last_mut().unwrap().output = Some(text),
-            "text" | "json" => {}
+            "text" | "json" | "go" => {}
             _ => panic!("a block needs a known language: {text}"),
         }
     }
@@ -355,7 +355,10 @@ fn rehearse(scenario: &str, text: &str) {
 }
 
 fn rehearse_with(names: &[&str], text: &str) {
-    let work = install(&[]);
+    rehearse_in(install(&[]), names, text);
+}
+
+fn rehearse_in(work: TempDir, names: &[&str], text: &str) {
     let directory = work.path().join("steps");
     std::fs::create_dir(&directory).unwrap();
     for (number, step) in (1..).zip(procedure_steps(text)) {
@@ -416,6 +419,27 @@ fn a_secure_cluster_is_set_up_renewed_and_restored_on_three_hosts() {
         &["common", "procedures", "hosts", "workstation", "production"],
         &pages,
     );
+}
+
+/// Fault: a service drops out of the registry or misses a setting when a member's machine fails, or the proxy lends its user to
+/// somebody else.
+#[prerequisites::needs(namespaces, "go", "setpriv", "useradd", "jq")]
+#[test]
+fn go_zero_services_stay_listed_when_a_machine_fails() {
+    let work = install(&[]);
+    let built = Command::new("go")
+        .args(["build", "-modcacherw", "-buildvcs=false", "-tags=no_k8s", "-o"])
+        .args([work.path().join("bin"), "./...".into()])
+        .current_dir(repository().join("docs/tutorials/code/go-zero"))
+        .output()
+        .unwrap();
+    assert!(
+        built.status.success(),
+        "{}",
+        String::from_utf8_lossy(&built.stderr)
+    );
+    let scripts = ["common", "procedures", "hosts", "workstation", "go-zero"];
+    rehearse_in(work, &scripts, &text(&["go-zero"]));
 }
 
 /// Fault: the installer destroys the operator's keys, or takes a member that waits for the others for one that has failed.
