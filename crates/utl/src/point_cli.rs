@@ -31,7 +31,7 @@ pub(crate) struct Users {
 fn parse_time(text: &str) -> Result<u64, String> {
     let local = || {
         let time: jiff::civil::DateTime = text.parse()?;
-        Ok::<_, jiff::Error>(time.to_zoned(jiff::tz::TimeZone::system())?.timestamp())
+        Ok::<_, jiff::Error>(time.to_zoned_datetime(jiff::tz::TimeZone::system())?.timestamp())
     };
     let time = text.parse::<jiff::Timestamp>().or_else(|_| local());
     let time_ms = time.map_or_else(|_| ctl::parse_time(text), |time| Ok(time.as_millisecond()))?;

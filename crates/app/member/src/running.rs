@@ -348,9 +348,10 @@ impl Running {
             if is_stranded() {
                 warn!("no quorum since the start; serving only the status and snapshots");
                 self.accepts.send_replace(true);
-                return std::future::pending().await;
+                break;
             }
         }
+        std::future::pending().await
     }
 
     /// Begins to accept clients.

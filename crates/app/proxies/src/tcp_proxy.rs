@@ -1,7 +1,7 @@
 //! TCP proxy that forwards each connection to one of the available endpoints (etcd server/proxy/tcpproxy).
 
 use discovery::Record;
-use rand::Rng;
+use rand::RngExt;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

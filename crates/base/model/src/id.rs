@@ -24,16 +24,26 @@ macro_rules! id {
 
 id!(
     /// Id of a member. The id of a removed member is never used again. Shown in hexadecimal, as in etcd.
-    MemberId(u64), "{:x}");
+    MemberId(u64),
+    "{:x}"
+);
 id!(
     /// Id of a cluster. Members of other clusters are rejected.
-    ClusterId(u64), "{:x}");
+    ClusterId(u64),
+    "{:x}"
+);
 id!(
     /// Id of a lease. Any value except 0, including negative ones; 0 on the wire means "no lease".
-    LeaseId(i64), "{:x}");
+    LeaseId(i64),
+    "{:x}"
+);
 id!(
     /// Index in the raft log; the first entry has index 1.
-    LogIndex(u64), "{}");
+    LogIndex(u64),
+    "{}"
+);
 id!(
     /// Raft term.
-    Term(u64), "{}");
+    Term(u64),
+    "{}"
+);

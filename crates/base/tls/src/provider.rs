@@ -3,8 +3,15 @@
 
 #[cfg(feature = "aws-lc-rs")]
 pub(crate) use rustls::crypto::aws_lc_rs::default_provider;
+
 #[cfg(not(feature = "aws-lc-rs"))]
-pub(crate) use rustls::crypto::ring::default_provider;
+#[expect(
+    deprecated,
+    reason = "for its lack of ML-KEM, which the feature `aws-lc-rs` adds"
+)]
+pub(crate) fn default_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
 
 /// Returns the name of the library: `ring`, `aws-lc-rs`, or `aws-lc-rs-fips` if that reports its FIPS mode.
 pub fn library() -> &'static str {

@@ -153,7 +153,10 @@ fn free_name(path: &Path, local: bool, now: SystemTime) -> io::Result<PathBuf> {
     let (begin, end) = name_parts(path);
     let mut at = Timestamp::try_from(now).map_err(io::Error::other)?;
     loop {
-        let stamp = at.to_zoned(zone(local)).strftime(TIMESTAMP_FORMAT).to_string();
+        let stamp = at
+            .to_zoned_datetime(zone(local))
+            .strftime(TIMESTAMP_FORMAT)
+            .to_string();
         let name = path.with_file_name(format!("{begin}{stamp}{end}"));
         if !name.exists() {
             return Ok(name);
@@ -197,7 +200,7 @@ fn clean_up(path: &Path, rotation: &Rotation, now: SystemTime) -> io::Result<()>
     let oldest = now
         .checked_sub(rotation.age_max)
         .and_then(|oldest| Timestamp::try_from(oldest).ok())
-        .map(|oldest| oldest.to_zoned(zone(rotation.local_time)).datetime());
+        .map(|oldest| oldest.to_zoned_datetime(zone(rotation.local_time)).datetime());
     for (place, backup) in found.iter().enumerate() {
         let too_many = rotation.backups_max > 0 && place >= rotation.backups_max;
         let too_old = !rotation.age_max.is_zero() && oldest.is_some_and(|oldest| backup.at < oldest);
@@ -302,7 +305,7 @@ mod tests {
             fs::write(dir.path().join(format!("etcd-{stamp}T00-00-00.000.log")), stamp).unwrap();
         }
         fs::write(dir.path().join("etcd-notes.log"), "unrelated file").unwrap();
-        let now = SystemTime::from(jiff::Timestamp::from_second(1_767_830_400).unwrap());
+        let now = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(1_767_830_400);
         let rules = rotation(r#"{"maxbackups": 2, "maxage": 5, "compress": true}"#);
         clean_up(&path, &rules, now).unwrap();
         let mut names: Vec<_> = fs::read_dir(dir.path())

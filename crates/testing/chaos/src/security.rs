@@ -83,6 +83,7 @@ impl Security {
     fn connector(&self, identity: &Identity) -> anyhow::Result<TlsConnector> {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(self.authority.file())?)?;
+        #[expect(deprecated, reason = "tests need no post-quantum key exchange")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?

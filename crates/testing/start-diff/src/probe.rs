@@ -1,7 +1,7 @@
 //! A TLS client and a TLS server that present any certificate and check none.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::sign::{CertifiedKey, Signer, SigningKey, SingleCertAndKey};
 use rustls::{
@@ -13,6 +13,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 use x509::{Hash, PrivateKey, Scheme};
+
+#[expect(deprecated, reason = "tests need no post-quantum key exchange")]
+pub(crate) fn default_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
 
 const SCHEMES: [(SignatureScheme, Scheme); 5] = [
     (

@@ -5,8 +5,6 @@ use super::public_key::RSA_BITS_MIN;
 use crate::der::{INTEGER, Reader, SEQUENCE};
 use crate::{Curve, Error, Hash, Scheme};
 use p521::ecdsa::signature::Signer as _;
-use p521::ecdsa::signature::hazmat::PrehashVerifier;
-use p521::elliptic_curve::sec1::ToEncodedPoint;
 use rsa::BoxedUint;
 use rsa::sha2::{Sha256, Sha384, Sha512};
 
@@ -49,7 +47,7 @@ pub(crate) fn contains(curve: Curve, point: &[u8]) -> bool {
 pub(crate) fn public_point(curve: Curve, secret: &[u8]) -> Option<Vec<u8>> {
     with_library!(curve, library => {
         let public = library::SecretKey::from_slice(secret).ok()?.public_key();
-        Some(public.to_encoded_point(false).as_bytes().to_vec())
+        Some(public.to_sec1_bytes().into_vec())
     })
 }
 
@@ -59,6 +57,7 @@ pub(crate) fn verify_ecdsa(curve: Curve, point: &[u8], hash: &[u8], signature: &
     let padded = curve.pad(hash).filter(|padded| padded.len() > hash.len());
     let hash = padded.as_deref().unwrap_or(hash);
     with_library!(curve, library => {
+        use library::ecdsa::signature::hazmat::PrehashVerifier as _;
         let signature = library::ecdsa::Signature::from_der(signature).ok()?;
         let key = library::ecdsa::VerifyingKey::from_sec1_bytes(point).ok()?;
         key.verify_prehash(hash, &signature).ok()

@@ -151,7 +151,7 @@ async fn forward<F: Future<Output = Vec<i64>>>(
 mod tests {
     use super::*;
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     use tokio::task::JoinSet;
     use tokio::time::{sleep, timeout};
 

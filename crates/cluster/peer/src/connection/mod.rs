@@ -83,8 +83,7 @@ pub(crate) async fn connect(
         .http2_keep_alive_interval(PROBE_INTERVAL)
         .keep_alive_timeout(PROBE_TIMEOUT)
         .keep_alive_while_idle(true);
-    // Without the box, Rust 1.90 cannot prove that the callers are `Send`.
-    let connecting = futures::FutureExt::boxed(endpoint.connect_with_connector(dial));
+    let connecting = endpoint.connect_with_connector(dial);
     connecting.await.map_err(|error| unreachable(chain(&error)))
 }
 

@@ -207,10 +207,9 @@ impl MemoryAccount {
     }
 
     /// Takes bytes from the pool, if it has them.
-    #[allow(deprecated, reason = "the replacement, `try_update`, needs Rust 1.95")]
     pub(super) fn borrow_from_pool(&self, bytes: usize) -> bool {
         self.pool
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
                 left.checked_sub(bytes)
             })
             .is_ok()

@@ -83,6 +83,7 @@ pub fn serve(options: &Options) -> Result<()> {
 fn tls(
     options: &Options,
 ) -> std::result::Result<(Arc<ServerConfig>, Arc<ClientConfig>), Box<dyn std::error::Error>> {
+    #[expect(deprecated, reason = "tests need no post-quantum key exchange")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let certificate = CertificateDer::from_pem_file(&options.cert_file)?;
     let server = ServerConfig::builder_with_provider(provider.clone())

@@ -4,7 +4,7 @@ use crate::step::NOW;
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// Seeded random number generator.
 pub(crate) struct SeededRng {

@@ -8,7 +8,7 @@ use crate::{Case, Identity};
 use encode::{Template, pem, sequence};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use variations::{CERTIFICATES, FILES};
 
 const POSITIONS: [&str; 3] = ["leaf", "intermediate", "root"];

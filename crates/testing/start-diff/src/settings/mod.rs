@@ -6,7 +6,7 @@ mod view;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use variations::{ARGUMENTS, FILE_FORMS, URLS, VALUES, VARIABLES, YAML};
 
 pub use run::{compare, observe_upgrade};

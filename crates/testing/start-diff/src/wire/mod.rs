@@ -18,7 +18,7 @@ pub use servers::Servers;
 use link::{Link, Route};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use variation::{Expect, Outcome, Request, Variation};
@@ -73,7 +73,7 @@ fn cases_of<R: Request>(seeds: Range<u64>) -> Vec<Case> {
     for seed in seeds {
         let mut random = StdRng::seed_from_u64(seed);
         let count = random.random_range(2..6);
-        let variations: Vec<_> = combinable.choose_multiple(&mut random, count).copied().collect();
+        let variations: Vec<_> = combinable.sample(&mut random, count).copied().collect();
         let route = *R::ROUTES.choose(&mut random).expect("a route");
         let piece = *[1, 7, 100, usize::MAX].choose(&mut random).expect("a size");
         let mut combined = case(&variations, route, piece);

@@ -11,7 +11,7 @@ use model::pb::etcdserverpb::PutRequest;
 use model::{KeyRange, Request, Revision};
 use mvcc::{Progress, Read, Store, Writer};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::sync::Arc;
 use storage::memory::MemoryBackend;
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, Request};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;

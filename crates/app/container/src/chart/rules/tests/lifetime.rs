@@ -7,7 +7,7 @@ use super::super::start::{self, Contents, EmptyPod, Source, Step};
 use super::*;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;

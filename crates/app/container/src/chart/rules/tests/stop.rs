@@ -5,7 +5,7 @@ use super::super::stop::{Metrics, PeerProbe, View};
 use super::*;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::fmt::Write;
 
 const SEEDS: u64 = 3000;
