@@ -17,7 +17,8 @@ pub(super) fn of(command: &Command) -> &'static [Format] {
     match command {
         Command::Member(member::Command::List { .. }) => Format::ALL,
         // The output of a job is its own.
-        Command::Lock(_) | Command::Register(_) => Format::ALL,
+        Command::Lock(flags) if flags.has_command() => Format::ALL,
+        Command::Register(_) => Format::ALL,
         Command::Export(flags) if flags.prints_yaml() => Format::OF_TEXT,
         Command::Completion(_) | Command::Options | Command::Ui(_) => Format::OF_TEXT,
         Command::Lease(lease::Command::Owners { .. })
@@ -45,6 +46,7 @@ pub(super) fn of(command: &Command) -> &'static [Format] {
         | Command::Watch(_)
         | Command::Lease(_)
         | Command::Alarm(_)
+        | Command::Lock(_)
         | Command::Elect(_)
         | Command::User(_)
         | Command::Role(_) => RESPONSE,

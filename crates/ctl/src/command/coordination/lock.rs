@@ -64,6 +64,10 @@ pub struct Flags {
 }
 
 impl Flags {
+    pub(crate) fn has_command(&self) -> bool {
+        self.args.len() > 1
+    }
+
     pub(crate) fn fork_supervisor(&mut self) -> io::Result<()> {
         if let [_, program, arguments @ ..] = &self.args[..] {
             let mut command = Command::new(program);

@@ -440,8 +440,7 @@ impl Tools {
             self.format != "json" && output.stdout.is_empty(),
             "{line}: {output:?}"
         );
-        // A lock that was taken is released again.
-        if line.starts_with("ctl") && line != "ctl lock lock" {
+        if line.starts_with("ctl") {
             let alone = self
                 .command(&format!("{line} --endpoints=NOWHERE"), self.format)
                 .output()
