@@ -29,13 +29,7 @@ pub(crate) struct Users {
 
 /// Parses a time to milliseconds since 1970.
 fn parse_time(text: &str) -> Result<u64, String> {
-    let local = || {
-        let time: jiff::civil::DateTime = text.parse()?;
-        Ok::<_, jiff::Error>(time.to_zoned_datetime(jiff::tz::TimeZone::system())?.timestamp())
-    };
-    let time = text.parse::<jiff::Timestamp>().or_else(|_| local());
-    let time_ms = time.map_or_else(|_| ctl::parse_time(text), |time| Ok(time.as_millisecond()))?;
-    u64::try_from(time_ms).map_err(|_| "the time is before 1970".to_owned())
+    u64::try_from(ctl::parse_time(text)?).map_err(|_| "the time is before 1970".to_owned())
 }
 
 #[cfg(test)]

@@ -55,7 +55,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "REVISION")]
     to_revision: Option<i64>,
     /// Roll back to a time such as 2026-12-18T16:45:00Z (local time if it has no zone), or 10m ago
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_past)]
     to_time: Option<i64>,
     #[command(flatten)]
     review: ReviewFlags,

@@ -12,27 +12,36 @@ use client::pb::quorate::console::v1::cluster_event::Kind;
 use client::pb::quorate::console::v1::{ClusterEvent, HistoryRequest, OverviewRequest, RevisionTime};
 use client::{Client, kv};
 use futures::StreamExt;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use model::KeyRange;
 
 /// Parses a time, or a duration before now, to milliseconds since 1970.
 pub fn parse(text: &str) -> Result<i64, String> {
-    let now_ms = now_ms();
+    parse_in(text, &TimeZone::system())
+}
+
+fn parse_in(text: &str, local: &TimeZone) -> Result<i64, String> {
     if let Ok(ago) = go::parse_duration(text.trim_start_matches('-').trim_end_matches(" ago")) {
-        return Ok(now_ms - ago.as_millis() as i64);
+        return Ok(now_ms() - ago.as_millis() as i64);
     }
-    let local = || {
-        let time: jiff::civil::DateTime = text.parse()?;
-        // The hour that repeats when daylight saving time ends needs a zone.
-        jiff::tz::TimeZone::system()
-            .to_ambiguous_timestamp(time)
-            .unambiguous()
-    };
-    let time = text.parse::<jiff::Timestamp>().or_else(|_| local());
+    if let Ok(time) = text.parse::<Timestamp>() {
+        return Ok(time.as_millisecond());
+    }
+    let time = text.parse();
     let time = time.map_err(|_| "expected a time such as 2026-12-18T16:45:00Z, or a duration such as 10m")?;
-    if time.as_millisecond() > now_ms {
-        return Err(format!("{time} is in the future"));
-    }
+    let time = local.to_ambiguous_timestamp(time).unambiguous().map_err(|_| {
+        "daylight saving time repeats or skips this local time, so add its offset, such as +01:00, or Z for UTC"
+    })?;
     Ok(time.as_millisecond())
+}
+
+/// Like [`parse`], for a time that has passed.
+pub(super) fn parse_past(text: &str) -> Result<i64, String> {
+    match parse(text)? {
+        future if future > now_ms() => Err(format!("{} is in the future", time(future))),
+        past => Ok(past),
+    }
 }
 
 /// A revision that changed a prefix.
@@ -197,4 +206,21 @@ fn failure(error: client::Error) -> Failure {
         );
     }
     console::failure(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: a restore takes one of the two hours that have the same name.
+    #[test]
+    fn a_local_time_must_exist_exactly_once() {
+        let berlin = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+        let parse = |text| parse_in(text, &berlin);
+        assert_eq!(parse("2026-10-25T01:30:00"), parse("2026-10-24T23:30:00Z"));
+        assert_eq!(parse("2026-10-25T02:30:00+01:00"), Ok(1_792_891_800_000));
+        for doubtful in ["2026-10-25T02:30:00", "2026-03-29T02:30:00"] {
+            assert!(parse(doubtful).unwrap_err().contains("add its offset"));
+        }
+    }
 }
