@@ -8,7 +8,7 @@
 # The first build compiles everything, RocksDB too. Later ones compile only what changed, thanks to the cache mount. That
 # needs BuildKit: Docker 23 or newer, or DOCKER_BUILDKIT=1 with an older one.
 
-FROM rust:1-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 RUN apt-get update \
     && apt-get install -y --no-install-recommends clang g++ libclang-dev make rsync \
     && rm -rf /var/lib/apt/lists/*

@@ -135,22 +135,6 @@ jobs:
             scripts/semver
           fi
 
-  # Not every dependency declares the compiler that it needs.
-  oldest-rust:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
-    permissions:
-      contents: read
-    steps:
-      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
-        with:
-          persist-credentials: false
-      - uses: ./.github/actions/setup
-        with:
-          rust: oldest
-      - run: cargo check --locked -p server -p ctl -p utl
-      - run: cargo check --locked -p server --no-default-features --features rocksdb-engine
-
   # The server runs only on Linux, but its tools also run on the laptops of operators.
   macos:
     runs-on: macos-15
@@ -185,4 +169,8 @@ jobs:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
           persist-credentials: false
+      - uses: actions/setup-go@4dc6199c7b1a012772edbd06daecab0f50c9053c # v6.1.0
+        with:
+          go-version: "1.27"
+          cache: false
       - run: go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12

@@ -123,6 +123,9 @@ jobs:
           path: dist
           pattern: packages-x86_64
           merge-multiple: true
+      - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
+        with:
+          python-version-file: .python-version
       # Without these tools, scripts/test-chart would skip its checks.
       - name: Install the tools
         run: |

@@ -1,8 +1,8 @@
 name: Set up a Linux build
-description: Frees disk space, and installs Rust, Go and libclang.
+description: Frees disk space, and installs Rust, Go, Python, Node.js and libclang.
 inputs:
   rust:
-    description: pinned (config/lint/rust-version), oldest (rust-version in Cargo.toml) or stable
+    description: pinned (config/lint/rust-version) or stable
     required: true
 runs:
   using: composite
@@ -15,20 +15,22 @@ runs:
       run: |
         case $RUST in
         pinned) version=$(cat config/lint/rust-version) ;;
-        oldest) version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml) ;;
         *) version=$RUST ;;
         esac
         rustup toolchain install "$version" --no-self-update --profile minimal --component clippy,rustfmt
         # A directory override would miss the copies in which .ci/run and scripts/semver build.
         rustup default "$version"
-    # The tutorials and scripts/test-aws-lc need a recent Go, and the default depends on the image.
     - uses: actions/setup-go@4dc6199c7b1a012772edbd06daecab0f50c9053c # v6.1.0
       with:
-        go-version: "1.26"
+        go-version: "1.27"
         cache: false
-    # setup-go turns off the download of a newer toolchain, which the scripts rely on if a go.mod asks for one.
-    - shell: bash
-      run: echo GOTOOLCHAIN=auto >>"$GITHUB_ENV"
+    - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
+      with:
+        python-version-file: .python-version
+    - uses: actions/setup-node@395ad3262231945c25e8478fd5baf05154b1d79f # v6.1.0
+      with:
+        node-version: "26"
+        package-manager-cache: false
     - name: Install libclang
       shell: bash
       run: |

@@ -1,4 +1,4 @@
-//! Handshakes of a build with AWS-LC and Go's `crypto/tls`, which etcd uses. They need Go 1.25 or newer.
+//! Handshakes of a build with AWS-LC and Go's `crypto/tls`, which etcd uses.
 
 use crate::pki::{Leaf, TestCa};
 use rustls::{ClientConnection, Connection, NamedGroup, ServerConnection};

@@ -274,3 +274,30 @@ fn rocksdb_needs_a_compiler_that_works() {
     let (success, text) = compile(r#"[[ ${!#} != *.tmp ]] || : >"${!#}""#);
     assert!(success && text.contains("with g++"), "{text}");
 }
+
+/// Fault: versions are compared as text, which puts 1.99 after 1.100, or an old tool fails later with an error of its own.
+#[test]
+fn a_tool_that_is_too_old_is_named() {
+    let cache = tempfile::tempdir().unwrap();
+    for (tool, output, check, complaint) in [
+        ("go", "go1.9.7", "need_go", "Go 1.9.7 is too old"),
+        ("go", "", "need_go", "or newer is needed: see https://go.dev"),
+        ("node", "v8.17.0", "need_node", "Node.js 8.17.0 is too old"),
+        (
+            "python3",
+            "Python 3.9.2",
+            "need_python",
+            "Python 3.9.2 is too old",
+        ),
+        ("rustc", "rustc 1.99.0", "prepare_rust", "Rust 1.99.0 is too old"),
+    ] {
+        let script = format!(". scripts/prepare; {tool}() {{ echo {output}; }}; {check}");
+        let (success, text) = bash(cache.path(), &script);
+        assert!(!success && text.contains(complaint), "{text}");
+    }
+    let (success, text) = bash(
+        cache.path(),
+        ". scripts/prepare; go() { echo go1.100.1; }; need_go",
+    );
+    assert!(success, "{text}");
+}
