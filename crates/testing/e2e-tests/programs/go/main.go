@@ -43,9 +43,7 @@ func mutexes(endpoints []string) {
 	var holders, rounds atomic.Int32
 	var all sync.WaitGroup
 	for worker := range 6 {
-		all.Add(1)
-		go func() {
-			defer all.Done()
+		all.Go(func() {
 			client := connect(endpoints[worker%len(endpoints)])
 			defer client.Close()
 			session, err := concurrency.NewSession(client, concurrency.WithTTL(20))
@@ -61,7 +59,7 @@ func mutexes(endpoints []string) {
 				holders.Add(-1)
 				must(mutex.Unlock(context.Background()))
 			}
-		}()
+		})
 	}
 	all.Wait()
 	if rounds.Load() != 60 {
@@ -83,13 +81,11 @@ func lockOrder(endpoints []string) {
 		session, err := concurrency.NewSession(client)
 		must(err)
 		mutex := concurrency.NewMutex(session, "/queue")
-		all.Add(1)
-		go func() {
-			defer all.Done()
+		all.Go(func() {
 			must(mutex.Lock(context.Background()))
 			served <- waiter
 			must(mutex.Unlock(context.Background()))
-		}()
+		})
 		// Wait until this waiter is in the queue, so that the order is known.
 		for {
 			response, err := client.Get(context.Background(), "/queue/", clientv3.WithPrefix(), clientv3.WithCountOnly())
@@ -147,9 +143,7 @@ func transfers(endpoints []string) {
 	}
 	var all sync.WaitGroup
 	for worker := range 4 {
-		all.Add(1)
-		go func() {
-			defer all.Done()
+		all.Go(func() {
 			for round := range 25 {
 				from := fmt.Sprintf("/account/%d", (worker+round)%accounts)
 				to := fmt.Sprintf("/account/%d", (worker+round*3+1)%accounts)
@@ -165,7 +159,7 @@ func transfers(endpoints []string) {
 				})
 				must(err)
 			}
-		}()
+		})
 	}
 	all.Wait()
 	response, err := client.Get(context.Background(), "/account/", clientv3.WithPrefix())

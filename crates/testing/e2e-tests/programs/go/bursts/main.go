@@ -53,11 +53,9 @@ func connect(user string) *clientv3.Client {
 func together(name string, count int, step func(number int) error) {
 	var group sync.WaitGroup
 	for number := range count {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			check(name, step(number))
-		}()
+		})
 	}
 	group.Wait()
 	fmt.Printf("%s: %d\n", name, count)

@@ -45,11 +45,9 @@ func main() {
 	results := make([]result, 20)
 	var workers sync.WaitGroup
 	for worker := range results {
-		workers.Add(1)
-		go func() {
-			defer workers.Done()
+		workers.Go(func() {
 			results[worker] = write(client, fmt.Sprintf("isolation/%d/%d", os.Getpid(), worker), end)
-		}()
+		})
 	}
 	workers.Wait()
 

@@ -23,13 +23,11 @@ const ttlSeconds = 600
 func burst(name string, size int, call func(number int) error) {
 	var done sync.WaitGroup
 	for number := range size {
-		done.Add(1)
-		go func() {
-			defer done.Done()
+		done.Go(func() {
 			if err := call(number); err != nil {
 				log.Fatalf("%s %d: %v", name, number, err)
 			}
-		}()
+		})
 	}
 	done.Wait()
 	fmt.Printf("%d %s\n", size, name)

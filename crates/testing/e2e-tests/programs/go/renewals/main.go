@@ -44,9 +44,7 @@ func main() {
 		}
 		// Real services do not start together.
 		time.Sleep(renewalInterval / time.Duration(*clients))
-		started.Add(1)
-		go func() {
-			defer started.Done()
+		started.Go(func() {
 			client := must(clientv3.New(clientv3.Config{Endpoints: own, Logger: zap.NewNop()}))
 			for lease := range *leases {
 				id := must(client.Grant(ctx, 10)).ID
@@ -59,7 +57,7 @@ func main() {
 					lost.Add(1)
 				}()
 			}
-		}()
+		})
 	}
 	started.Wait()
 	fmt.Println("ready")
