@@ -39,10 +39,10 @@ class Cost:
     cpu_seconds: float = 0
     written_mb: float = 0
 
-    def __add__(self, other: "Cost") -> "Cost":
+    def __add__(self, other: Cost) -> Cost:
         return Cost(self.cpu_seconds + other.cpu_seconds, self.written_mb + other.written_mb)
 
-    def __sub__(self, other: "Cost") -> "Cost":
+    def __sub__(self, other: Cost) -> Cost:
         return Cost(self.cpu_seconds - other.cpu_seconds, self.written_mb - other.written_mb)
 
 
