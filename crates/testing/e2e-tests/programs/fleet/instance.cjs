@@ -1,13 +1,20 @@
 // Service instances that use Node's etcd3, and leave all recovery to it. See ../go/fleet/driver.go for the protocol.
 const { readFileSync } = require("node:fs");
+const { isIP } = require("node:net");
 const process = require("node:process");
 const { createInterface } = require("node:readline");
 const { setTimeout: sleep } = require("node:timers/promises");
+const tls = require("node:tls");
 const { circuitBreaker, ConsecutiveBreaker, handleWhen, noop } = require("cockatiel");
 const { Etcd3, EtcdLockFailedError, isRecoverableError } = require("etcd3");
 
 const TTL = Number(process.env.FLEET_TTL);
 const IS_TUNED = process.env.FLEET_TUNED === "true";
+
+// The members have no host names. gRPC sends their address as the TLS server name, which Node.js refuses, and etcd3's
+// login ignores the option that overrides it. Without a server name, Node.js verifies the address.
+const { connect } = tls;
+tls.connect = (options, listener) => connect(isIP(options.servername) ? { ...options, servername: "" } : options, listener);
 
 /**
  * Returns the settings that docs/client-settings.md recommends.
