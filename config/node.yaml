@@ -285,6 +285,9 @@ warning-unary-request-duration: 300ms
 listen-metrics-urls: ""
 # Use `extensive` to add request latency histograms.
 metrics: basic
+# Count the instances of the services under these key prefixes, such as [shop/services/]. Their names appear in /metrics,
+# which needs no login.
+metrics-service-prefixes: []
 # Separate URLs for HTTP. If set, `listen-client-urls` serves only gRPC.
 listen-client-http-urls: ""
 # Serve the JSON API under /v3/.

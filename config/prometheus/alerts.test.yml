@@ -366,3 +366,34 @@ tests:
       - expr: count(ALERTS{alertname="FilesNotVerified",alertstate="pending"})
         eval_time: 220m
         exp_samples: [{labels: "{}", value: 1}]
+  - name: a service stays down although m1 restarts and m2 is cut off
+    interval: 1m
+    input_series:
+      - series: etcd_server_has_leader{job="quorate",instance="m1"}
+        values: 1x1600
+      - series: etcd_server_has_leader{job="quorate",instance="m2"}
+        values: 0x1600
+      - series: quorate_service_instances{job="quorate",instance="m1",prefix="s/lost/"}
+        values: 2x9 0x19 stale
+      - series: quorate_service_instances{job="quorate",instance="m2",prefix="s/lost/"}
+        values: 2x1600
+      # The listed prefix before its first service, and an election that has ended.
+      - series: quorate_service_instances{job="quorate",instance="m1",prefix="s/"}
+        values: 0 stale
+      - series: quorate_service_instances{job="quorate",instance="m1",prefix="s/leader/"}
+        values: 1x9 stale
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: ServiceDown
+      - eval_time: 20m
+        alertname: ServiceDown
+        exp_alerts: &lost
+          - exp_labels: {severity: critical, job: quorate, prefix: s/lost/}
+            exp_annotations:
+              summary: the service s/lost/ has no instances
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#servicedown
+      - eval_time: 23h
+        alertname: ServiceDown
+        exp_alerts: *lost
+      - eval_time: 25h
+        alertname: ServiceDown

@@ -212,6 +212,28 @@ groups:
         annotations:
           summary: "certificate {{ $labels.subject }} in {{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           runbook_url: http://localhost:2379/console/docs/monitoring.md#certificateexpiressoon
+      - alert: ClientCertificateExpiresSoon
+        expr: quorate_problem{kind="client_certificate_expires"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the certificate of a client of {{ $labels.instance }} expires soon: the member's log names it"
+          runbook_url: http://localhost:2379/console/docs/monitoring.md#clientcertificateexpiressoon
+      - alert: ServiceDown
+        # A restarted member has forgotten the services without instances, so the third line remembers them.
+        # Learners and members without a leader can have outdated keys.
+        expr: |
+          max by (job, prefix) (
+            (quorate_service_instances
+              or (last_over_time(quorate_service_instances[1d]) == 0 and max_over_time(quorate_service_instances[1d]) > 0))
+            and on (job, instance) etcd_server_has_leader == 1
+            unless on (job, instance) etcd_server_is_learner == 1
+          ) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the service {{ $labels.prefix }} has no instances"
+          runbook_url: http://localhost:2379/console/docs/monitoring.md#servicedown
       - alert: CorruptFiles
         expr: quorate_corruption_found == 1
         for: 5m

@@ -387,6 +387,7 @@ impl Running {
         more.memory_limit = crate::system_memory::available();
         more.rejections = Arc::clone(&self.prepared.rejections);
         more.listed_members = listed_members(config);
+        more.service_prefixes.clone_from(&config.service_prefixes);
         more.leader_loss_all_clients = config.leader_loss_all_clients;
         let serving = gateway::serve_with(options, more, clients, node, registry, async {
             drop(stopped.await)

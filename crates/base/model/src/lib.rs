@@ -15,6 +15,7 @@ mod response;
 mod revision;
 #[doc(hidden)]
 pub mod sentences;
+mod service;
 mod stored;
 mod v2_request;
 
@@ -33,5 +34,6 @@ pub use member_event::{EventQueue, MemberEvent};
 pub use rejection::{Code, Rejection};
 pub use response::Response;
 pub use revision::{Revision, RevisionKey};
+pub use service::service_prefix;
 pub use stored::{EventKind, encode_event, encode_key_value, encode_key_value_into, key_value_len};
 pub use v2_request::V2Request;

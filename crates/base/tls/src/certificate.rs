@@ -15,8 +15,10 @@ pub struct Certificate {
     pub dns_names: Vec<String>,
     /// IP addresses for which it is valid.
     pub ip_addresses: Vec<IpAddr>,
-    /// Seconds since 1970.
-    pub(crate) not_after: i64,
+    /// First second of validity, since 1970.
+    pub not_before: i64,
+    /// Last second of validity, since 1970.
+    pub not_after: i64,
 }
 
 /// DNS lookups, for peers whose certificates contain only host names. May block.
@@ -46,6 +48,7 @@ impl Certificate {
             common_name: parsed.common_name().map(str::to_owned),
             dns_names: parsed.dns_names().to_vec(),
             ip_addresses: parsed.ip_addresses().to_vec(),
+            not_before: parsed.not_before().0,
             not_after: parsed.not_after().0,
         }
     }

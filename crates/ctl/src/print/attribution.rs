@@ -6,7 +6,7 @@ use crate::go;
 use client::pb::quorate::attribution::v1::*;
 use client::pb::quorate::console::v1::{LockClaim, LockQueue};
 use lease::lock::Queue;
-use model::LeaseId;
+use model::{LeaseId, service_prefix};
 use std::collections::{BTreeMap, HashMap};
 
 const UNKNOWN: &str = "unknown";
@@ -200,20 +200,12 @@ pub(crate) fn locks(locks: &[LockQueue], owners: &OwnersResponse) -> String {
     table("NAME,STATE,FOR,TTL,USER,ADDRESS,LIBRARY,LEASE,VALUE", 0, rows)
 }
 
-/// Returns the parent of a key. A URL at its end counts as one level.
-fn service(key: &[u8]) -> &[u8] {
-    let url = key.windows(3).position(|part| part == b"://");
-    let slash = key[..url.unwrap_or(key.len())]
-        .iter()
-        .rposition(|byte| *byte == b'/');
-    slash.map_or(key, |slash| &key[..=slash])
-}
-
 /// Returns a line for each service.
 pub(crate) fn services(instances: &[LeasedKey]) -> String {
     let mut counts: BTreeMap<&[u8], (usize, bool)> = BTreeMap::new();
     for instance in instances {
-        let (count, is_confirmed) = counts.entry(service(&instance.key)).or_default();
+        let service = service_prefix(&instance.key).unwrap_or(&instance.key);
+        let (count, is_confirmed) = counts.entry(service).or_default();
         *count += 1;
         *is_confirmed |= !may_be_candidate(instance);
     }

@@ -101,6 +101,8 @@ pub struct MoreOptions {
     pub reserved_connections: usize,
     /// The names of the other members in `--initial-cluster`.
     pub listed_members: Vec<String>,
+    /// `--metrics-service-prefixes`: key prefixes whose services appear in the metrics.
+    pub service_prefixes: Vec<String>,
     /// Returns the bytes that the process uses. Clients get less memory while these are close to `memory_limit`.
     pub memory_in_use: Option<fn() -> Option<usize>>,
     /// The bytes that the process may use.

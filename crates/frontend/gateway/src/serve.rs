@@ -79,6 +79,7 @@ pub async fn serve_with(
         opening: opening(),
         phase: transport.phase.subscribe(),
         memory: Arc::clone(&transport.memory),
+        certificates: Arc::clone(&transport.certificates),
         calls: metrics.calls(),
         registry: registry.clone(),
     });
@@ -158,6 +159,7 @@ fn monitor_options(options: &Options, more: &MoreOptions, started: Instant) -> m
         data_dir: console.data_dir.clone(),
         memory_limit: console.memory_limit,
         listed_members: more.listed_members.clone(),
+        service_prefixes: more.service_prefixes.clone(),
         peers: console
             .exchange
             .clone()

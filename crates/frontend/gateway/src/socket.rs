@@ -8,6 +8,7 @@ use rustix::net::{RecvFlags, sockopt};
 use std::future::Future;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -125,6 +126,8 @@ pub struct TlsConnection {
     pub stream: Box<dyn Stream>,
     /// Common name of the verified client certificate, if there is one.
     pub common_name: Option<String>,
+    /// Validity of the verified client certificate, in seconds since 1970.
+    pub validity: Option<RangeInclusive<i64>>,
 }
 
 /// A bidirectional byte stream.
@@ -245,6 +248,7 @@ impl Handshake {
         let name = secured.common_name.filter(|name| !name.is_empty());
         let certificate = ClientCertificate {
             name: name.map(|name| CertificateName(name.into())),
+            validity: secured.validity,
         };
         Ok((Socket::Secured(secured.stream), Some(certificate)))
     }
@@ -269,6 +273,8 @@ async fn peek_unix(stream: &UnixStream) -> io::Result<Option<u8>> {
 pub(crate) struct ClientCertificate {
     /// Common name of the verified client certificate.
     pub name: Option<CertificateName>,
+    /// See [`TlsConnection::validity`].
+    pub validity: Option<RangeInclusive<i64>>,
 }
 
 macro_rules! each {

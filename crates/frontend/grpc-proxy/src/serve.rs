@@ -130,6 +130,7 @@ impl Secure for Handshakes {
             Ok(TlsConnection {
                 stream: Box::new(revocations.guard(stream, |stream| stream.get_ref().1, from)),
                 common_name: None,
+                validity: None,
             })
         })
     }

@@ -21,17 +21,21 @@
 //! Only administrators may see events about rejected clients, but version 0.4 shows every event of a status to all users.
 //! So those events never enter a status. Members ask each other for them with a separate call.
 
+mod client_certificates;
+mod client_metrics;
 mod files;
 mod gauges;
 mod health;
 mod monitor;
 mod recorded;
 mod recording;
+mod services;
 mod status;
 mod system;
 
 #[doc(hidden)]
 pub use {
+    client_certificates::{CertificateUse, ClientCertificates},
     health::alone::lone_member_warning,
     health::reports::redact,
     monitor::{Frontend, Monitor, Options, Peers},

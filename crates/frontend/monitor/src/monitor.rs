@@ -1,7 +1,9 @@
 //! The state of a monitor, and what it needs from the rest of the member.
 
+use crate::client_certificates::ClientCertificates;
 use crate::health::Health;
 use crate::recorded::Recorded;
+use crate::services::Services;
 use crate::system::time_ms;
 use admission::memory::MemoryAccount;
 use attribution::pb::RejectedClient;
@@ -25,6 +27,8 @@ pub trait Frontend: Send + Sync {
     fn is_stopping(&self) -> bool;
     /// Returns the account of its clients' memory and connections.
     fn memory(&self) -> &MemoryAccount;
+    /// Returns the certificates that its clients use.
+    fn certificates(&self) -> &ClientCertificates;
     /// Returns the counters of the methods that have been called.
     fn calls(&self) -> Vec<MethodCalls>;
     /// Returns all metrics of the member that have been used. Can block.
@@ -52,6 +56,8 @@ pub struct Options {
     pub memory_limit: u64,
     /// The names of the other members in `--initial-cluster`.
     pub listed_members: Vec<String>,
+    /// Key prefixes whose services appear in the metrics.
+    pub service_prefixes: Vec<String>,
     /// Without them, only this member has a status.
     pub peers: Option<Box<dyn Peers>>,
     /// Its warnings become events.
@@ -66,6 +72,7 @@ pub struct Monitor {
     pub(crate) frontend: Arc<dyn Frontend>,
     pub(crate) options: Options,
     pub(crate) health: Health,
+    pub(crate) services: Mutex<Services>,
     pub(crate) recorded: Mutex<Recorded>,
 }
 
@@ -74,6 +81,7 @@ impl Monitor {
         let monitor = Arc::new(Monitor {
             node,
             frontend,
+            services: Mutex::new(Services::new(&options.service_prefixes)),
             options,
             health: Health::default(),
             recorded: Mutex::default(),

@@ -70,6 +70,11 @@ impl LeaseState {
         }
     }
 
+    /// Returns whether the primary has found the lease expired.
+    pub fn awaits_revocation(&self) -> bool {
+        self.expiry_timer > self.deadline
+    }
+
     pub fn remaining(&self, now: Nanos) -> Nanos {
         if self.deadline == NEVER {
             seconds(self.restart_ttl())

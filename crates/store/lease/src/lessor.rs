@@ -17,6 +17,9 @@ pub const SPREAD_FROM: usize = 1000;
 /// Maximum leases that expire within one second after deadlines are spread. Fewer than can be revoked in that time.
 pub const SPREAD_PER_SECOND: usize = 750;
 
+/// Memory for the keys of expired leases, until [`Lessor::take_expired_keys`] is called.
+const EXPIRED_KEY_BYTES_MAX: usize = 8 << 20;
+
 /// Settings of a lessor.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Options {
@@ -65,6 +68,29 @@ pub struct Lessor {
     pub(crate) saved: Option<Handover>,
     keys_changed: bool,
     pub(crate) key_bytes: usize,
+    expirations: Expirations,
+}
+
+/// The revocations that were due to an expiry. The log does not tell them from the others, so only the primary knows them.
+#[derive(Default, Debug)]
+struct Expirations {
+    leases: u64,
+    keys: Vec<Bytes>,
+    /// Room for more keys. There is none until somebody asks for them.
+    free_bytes: usize,
+}
+
+impl Expirations {
+    fn add(&mut self, keys: &[Bytes]) {
+        self.leases += 1;
+        for key in keys {
+            let Some(free_bytes) = self.free_bytes.checked_sub(key_bytes(key)) else {
+                break;
+            };
+            self.free_bytes = free_bytes;
+            self.keys.push(key.clone());
+        }
+    }
 }
 
 impl Lessor {
@@ -82,6 +108,7 @@ impl Lessor {
             saved: None,
             keys_changed: false,
             key_bytes: 0,
+            expirations: Expirations::default(),
         }
     }
 
@@ -139,11 +166,15 @@ impl Lessor {
     /// Removes a lease. Returns its keys in order, to be deleted in one revision together with its rows.
     pub fn revoke(&mut self, id: LeaseId) -> Result<Vec<Bytes>, Rejection> {
         let state = self.leases.remove(&id).ok_or(Rejection::LeaseNotFound)?;
+        let has_expired = self.primary && state.awaits_revocation();
         let keys = state.keys.map(|keys| *keys).unwrap_or_default();
         let mut keys: Vec<Bytes> = keys.into_iter().map(Bytes::from).collect();
         keys.sort_unstable();
         self.key_bytes -= keys.iter().map(|key| key_bytes(key)).sum::<usize>();
         self.keys_changed |= !keys.is_empty();
+        if has_expired {
+            self.expirations.add(&keys);
+        }
         self.checkpoints.remove(id);
         self.compact_timers();
         Ok(keys)
@@ -186,6 +217,19 @@ impl Lessor {
     #[doc(hidden)]
     pub fn take_keys_changed(&mut self) -> bool {
         std::mem::take(&mut self.keys_changed)
+    }
+
+    /// Returns how many expired leases were revoked since the last call, while this member was primary.
+    #[doc(hidden)]
+    pub fn take_expired_count(&mut self) -> u64 {
+        std::mem::take(&mut self.expirations.leases)
+    }
+
+    /// Returns the keys that were deleted with expired leases since the last call, as far as they fit in a few megabytes.
+    #[doc(hidden)]
+    pub fn take_expired_keys(&mut self) -> Vec<Bytes> {
+        self.expirations.free_bytes = EXPIRED_KEY_BYTES_MAX;
+        std::mem::take(&mut self.expirations.keys)
     }
 
     /// Sets the replicated remaining TTL of a lease; 0 clears it. Returns the data to store, or `None` for an unknown
@@ -421,5 +465,49 @@ impl Lessor {
         self.checkpoint_timers.compact(leases.len(), |at, id| {
             leases.get(&id).is_some_and(|state| state.checkpoint_timer == at)
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: a clean shutdown counts as an expiry, or a lease counts again with each attempt to revoke it.
+    #[test]
+    fn an_expiry_counts_once_and_only_on_the_primary_that_revokes_it() {
+        let at = Duration::from_secs;
+        let mut lessor = Lessor::new(Options::default());
+        lessor.promote(at(0), at(0));
+        assert!(lessor.take_expired_keys().is_empty());
+        for (id, ttl, key) in [(1, 5, "lost"), (2, 60, "closed"), (3, 5, "a"), (4, 5, "b")] {
+            lessor.grant(LeaseId(id), ttl).unwrap();
+            lessor.attach(LeaseId(id), key.as_bytes()).unwrap();
+        }
+        assert_eq!([0, 6, 12].map(|now| lessor.expired(at(now), 9).len()), [0, 3, 3]);
+        assert_eq!(lessor.take_expired_count(), 0);
+
+        lessor.revoke(LeaseId(1)).unwrap();
+        lessor.revoke(LeaseId(1)).unwrap_err();
+        lessor.revoke(LeaseId(2)).unwrap();
+        // Another leader may have renewed these two.
+        lessor.demote();
+        lessor.revoke(LeaseId(3)).unwrap();
+        lessor.promote(at(20), at(0));
+        lessor.revoke(LeaseId(4)).unwrap();
+        assert_eq!(lessor.take_expired_count(), 1);
+        assert_eq!(lessor.take_expired_keys(), ["lost"]);
+        assert_eq!(lessor.take_expired_count(), 0);
+    }
+
+    /// Fault: a member without service metrics keeps the keys of expired leases for ever.
+    #[test]
+    fn expired_keys_are_kept_only_while_there_is_room() {
+        let keys = ["a", "b"].map(Bytes::from);
+        let mut expirations = Expirations::default();
+        expirations.add(&keys);
+        expirations.free_bytes = key_bytes(b"a");
+        expirations.add(&keys);
+        assert_eq!(expirations.leases, 2);
+        assert_eq!(expirations.keys, ["a"]);
     }
 }

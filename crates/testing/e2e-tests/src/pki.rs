@@ -69,6 +69,13 @@ impl Authority {
         self.sign(name, params, serial)
     }
 
+    /// Issues a certificate that is valid for one more day, of eleven.
+    pub fn issue_expiring(&self, name: &str) -> Identity {
+        let mut params = named(name);
+        params.not_after = days_ago(0) + Duration::from_secs(24 * 3600);
+        self.sign(name, params, 98)
+    }
+
     /// Issues an expired certificate.
     pub fn issue_expired(&self, name: &str) -> Identity {
         let mut params = named(name);

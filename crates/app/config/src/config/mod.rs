@@ -149,6 +149,8 @@ pub struct Config {
     pub warn_request: Duration,
     /// Also export histograms of request durations.
     pub extensive_metrics: bool,
+    /// Key prefixes whose services appear in the metrics.
+    pub service_prefixes: Vec<String>,
     /// Serve the JSON API on the client addresses.
     pub json_gateway: bool,
     /// Origins from which browsers may call the JSON API.
@@ -322,6 +324,7 @@ impl Config {
             warn_apply: values.warning_apply_duration,
             warn_request: or(values.warning_unary_request_duration, Duration::from_millis(300)),
             extensive_metrics: values.metrics == "extensive",
+            service_prefixes: values.metrics_service_prefixes.clone(),
             json_gateway: values.enable_grpc_gateway,
             cors: values.cors.clone(),
             hosts: values.host_whitelist.clone(),

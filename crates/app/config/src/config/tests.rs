@@ -93,6 +93,14 @@ fn contradictions_are_rejected_with_etcds_messages() {
     assert!(message("--feature-gates NoSuch=true").contains("unrecognized feature gate: NoSuch"));
 }
 
+/// Fault: an empty entry is a prefix of every key, and publishes all services.
+#[test]
+fn only_the_listed_prefixes_have_service_metrics() {
+    assert!(config("").unwrap().service_prefixes.is_empty());
+    let listed = config("--metrics-service-prefixes shop/,,/microservices/,").unwrap();
+    assert_eq!(listed.service_prefixes, ["shop/", "/microservices/"]);
+}
+
 #[test]
 fn settings_without_effect_cause_a_warning() {
     for (line, warning) in [

@@ -192,6 +192,8 @@ flags! {
             "Additional URLs that serve /metrics, /health, /livez and /readyz";
         "metrics" Word(&["basic", "extensive"]), "", "basic" => Full,
             "Level of detail. `extensive` adds request latency histograms";
+        "metrics-service-prefixes" List, "PREFIXES", "" => Full,
+            "Count the instances of the services under these key prefixes. Their names appear in /metrics, which needs no login";
         "listen-client-http-urls" List, "URLS", "" => Full,
             "Separate URLs for HTTP. If set, the client URLs serve only gRPC";
         "enable-grpc-gateway" Bool, "", "true" => Full,

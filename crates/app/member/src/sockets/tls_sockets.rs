@@ -42,12 +42,13 @@ impl Secure for ClientTlsAcceptor {
                 .1
                 .peer_certificates()
                 .and_then(<[_]>::first);
-            let common_name = certificate
-                .and_then(Certificate::parse)
-                .and_then(|certificate| certificate.common_name);
+            let certificate = certificate.and_then(Certificate::parse);
             Ok(TlsConnection {
                 stream: Box::new(stream),
-                common_name,
+                validity: certificate
+                    .as_ref()
+                    .map(|certificate| certificate.not_before..=certificate.not_after),
+                common_name: certificate.and_then(|certificate| certificate.common_name),
             })
         })
     }

@@ -234,10 +234,17 @@ impl EffectRunner {
         member_started: bool,
     ) {
         let lessor = &self.node.state.lessor;
-        let (keys_changed, has_checkpoints) = {
+        let (keys_changed, has_checkpoints, expired) = {
             let mut lessor = lessor.lock();
-            (lessor.take_keys_changed(), lessor.has_checkpoints())
+            (
+                lessor.take_keys_changed(),
+                lessor.has_checkpoints(),
+                lessor.take_expired_count(),
+            )
         };
+        if expired > 0 {
+            self.node.metrics.leases_expired.inc_by(expired);
+        }
         if has_checkpoints && self.node.options.peers.has_etcd_members() {
             lessor.lock().suspect_etcd();
         } else if has_checkpoints && member_started {

@@ -12,6 +12,12 @@ impl Handle {
         &self.node.ledger
     }
 
+    /// Returns the keys that have expired with their leases since the last call, while this member was leader.
+    #[doc(hidden)]
+    pub fn take_expired_keys(&self) -> Vec<bytes::Bytes> {
+        self.node.state.lessor.lock().take_expired_keys()
+    }
+
     /// Returns the evidence about the history that this member has applied.
     #[doc(hidden)]
     pub fn applied_lineage(&self) -> lineage::Lineage {

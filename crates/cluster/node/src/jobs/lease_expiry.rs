@@ -192,11 +192,8 @@ impl LeaseExpiry {
         // If this thread is paused here, the next leader may renew the leases: the commands must not be forwarded to
         // it.
         failpoint::point!("leaseBeforeRevoke");
-        match voter.submit_as_leader(pending.term, requests) {
-            Ok(()) => node.metrics.leases_expired.inc_by(expired_count),
-            Err(error) => {
-                tracing::warn!(%error, leases = expired_count, "failed to revoke expired leases; will retry")
-            }
+        if let Err(error) = voter.submit_as_leader(pending.term, requests) {
+            tracing::warn!(%error, leases = expired_count, "failed to revoke expired leases; will retry");
         }
     }
 }

@@ -29,6 +29,8 @@ impl Cause {
             | Kind::ClientsLimited
             | Kind::QuotaNearLimit
             | Kind::OpenPeerPort
+            | Kind::ServiceDown
+            | Kind::ClientCertificateExpires
             | Kind::CertificateExpires => Cause::Cluster(kind),
             Kind::StalledLog | Kind::SlowLog | Kind::SlowStore | Kind::Lagging => {
                 Cause::Member(member, Kind::Lagging)

@@ -22,7 +22,7 @@ const LAG_MAX: u64 = 5000;
 const DISK_FREE_PERCENT: i64 = 10;
 /// Used share of a limit, in percent, above which a problem is reported.
 const USED_PERCENT: i64 = 85;
-/// A certificate is a problem if it expires within this time, and within a quarter of its lifetime.
+/// Time before its end from which a certificate can be a problem.
 const EXPIRY_MS: i64 = 21 * DAY_MS;
 const DAY_MS: i64 = 86_400_000;
 
@@ -391,21 +391,39 @@ fn backup(overview: &OverviewResponse, found: &mut Found) {
     }
 }
 
+/// Returns whether a certificate should have been renewed by now. Spares those that are renewed every few days.
+pub fn expires_soon(not_before_ms: i64, not_after_ms: i64, time_ms: i64) -> bool {
+    let lifetime = not_after_ms.saturating_sub(not_before_ms);
+    not_after_ms.saturating_sub(time_ms) < EXPIRY_MS.min(lifetime / 4)
+}
+
+/// Returns the end of a sentence about a certificate, such as "expires in 5 days".
+pub fn describe_expiry(remaining_ms: i64) -> String {
+    match remaining_ms {
+        ..=0 => "has expired".to_owned(),
+        ms if ms < 2 * DAY_MS => format!("expires in {} h", ms / 3_600_000),
+        ms => format!("expires in {} days", ms / DAY_MS),
+    }
+}
+
 /// Reports the certificate of each member that expires first, if it does so soon.
 fn certificates(overview: &OverviewResponse, found: &mut Found) {
     for member in &overview.members {
         let mut certificates = member.status.iter().flat_map(|status| &status.certificates);
         let remaining = |certificate: &Certificate| certificate.not_after_ms.saturating_sub(overview.time_ms);
-        // Spares certificates that are renewed every few days.
         let expiring = certificates.find(|certificate| {
-            let lifetime = certificate.not_after_ms.saturating_sub(certificate.not_before_ms);
-            remaining(certificate) < EXPIRY_MS.min(lifetime / 4)
+            expires_soon(
+                certificate.not_before_ms,
+                certificate.not_after_ms,
+                overview.time_ms,
+            )
         });
         let Some(certificate) = expiring else { continue };
-        let (severity, when) = match remaining(certificate) {
-            ..=0 => (Critical, "has expired".to_owned()),
-            ms if ms < 2 * DAY_MS => (Critical, format!("expires in {} h", ms / 3_600_000)),
-            ms => (Warning, format!("expires in {} days", ms / DAY_MS)),
+        let when = describe_expiry(remaining(certificate));
+        let severity = if remaining(certificate) < 2 * DAY_MS {
+            Critical
+        } else {
+            Warning
         };
         let Certificate { subject, file, .. } = certificate;
         let description = format!(

@@ -45,6 +45,8 @@ fn alert(kind: Kind) -> Option<&'static str> {
         Kind::DiskFillsUp => "DiskFillsUp",
         Kind::MemoryNearLimit => "MemoryNearLimit",
         Kind::CertificateExpires => "CertificateExpiresSoon",
+        Kind::ClientCertificateExpires => "ClientCertificateExpiresSoon",
+        Kind::ServiceDown => "ServiceDown",
         Kind::BackupBehind => "BackupBehind",
         Kind::CorruptFiles => "CorruptFiles",
         Kind::DataDiffers => "DataDiffers",

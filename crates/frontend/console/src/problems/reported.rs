@@ -35,8 +35,8 @@ pub(super) fn add(member: &MemberOverview, health: &MemberHealth, has_leader: bo
             Kind::FailedRequests if causes.iter().any(|cause| has(health, *cause)) => {}
             Kind::SplitBrain => {}
             // All members count the same keys.
-            Kind::QuotaNearLimit => {
-                found.add_kind(Kind::QuotaNearLimit, 0, format!("The {}.", finding.detail));
+            kind @ (Kind::QuotaNearLimit | Kind::ServiceDown) => {
+                found.add_kind(kind, 0, format!("The {}.", finding.detail));
             }
             kind => {
                 found.add_kind(kind, member.id, format!("{name} reports: {}.", finding.detail));

@@ -8,6 +8,7 @@ use admission::memory::MemoryAccount;
 use attribution::pb::{ObservationsRequest, RejectedClient};
 use console::pb::{MemberHealth, MemberStatus, MethodCalls};
 use model::MemberId;
+use monitor::ClientCertificates;
 use node::BoxFuture;
 use prometheus::proto::MetricFamily;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ pub(crate) struct Observed {
     pub(crate) opening: Opening,
     pub(crate) phase: watch::Receiver<Phase>,
     pub(crate) memory: Arc<MemoryAccount>,
+    pub(crate) certificates: Arc<ClientCertificates>,
     pub(crate) calls: CallCounters,
     pub(crate) registry: prometheus::Registry,
 }
@@ -33,6 +35,10 @@ impl monitor::Frontend for Observed {
 
     fn memory(&self) -> &MemoryAccount {
         &self.memory
+    }
+
+    fn certificates(&self) -> &ClientCertificates {
+        &self.certificates
     }
 
     fn calls(&self) -> Vec<MethodCalls> {

@@ -7,6 +7,7 @@ use crate::options::Options;
 use crate::socket::{AllowedProtocols, ClientCertificate};
 use admission::client_identity::{CertificateName, ClientIdentity};
 use admission::memory::{Charge, ConnectionMemory, MemoryAccount};
+use monitor::{CertificateUse, ClientCertificates};
 use parking_lot::Mutex;
 use rejections::Rejections;
 use std::sync::Arc;
@@ -30,6 +31,7 @@ pub(crate) struct Transport {
     /// Memory that clients make this server hold.
     pub memory: Arc<MemoryAccount>,
     pub(crate) rejections: Arc<Rejections>,
+    pub(crate) certificates: Arc<ClientCertificates>,
     /// Number of listeners that accept no connections, because the limit is reached.
     pub(super) full_listeners: watch::Sender<usize>,
     pub(super) departures: Mutex<Departures>,
@@ -41,6 +43,7 @@ impl Transport {
             memory: MemoryAccount::new(options.client_memory_max),
             options,
             rejections,
+            certificates: Arc::default(),
             phase: watch::Sender::new(Phase::Serving),
             full_listeners: watch::Sender::new(0),
             departures: Mutex::default(),
@@ -62,6 +65,7 @@ pub(crate) struct Client {
     pub slot: Arc<Slot>,
     /// For a long chain of certificates.
     pub(super) _handshake: Option<Charge>,
+    pub(super) _certificate_use: Option<CertificateUse>,
     /// Counts the connection as open.
     pub(super) _guard: ConnectionGuard,
 }

@@ -50,6 +50,14 @@ pub(super) async fn connection<A: Application>(
         .as_ref()
         .and_then(|certificate| certificate.name.as_ref());
     let identity = ClientIdentity::new(from, ip, name.map(|name| Arc::clone(&name.0)));
+    let validity = certificate
+        .as_ref()
+        .and_then(|certificate| certificate.validity.as_ref());
+    let certificate_use = validity.map(|validity| {
+        transport
+            .certificates
+            .connect(identity.certificate.as_deref(), ip, validity)
+    });
     let client = Arc::new(Client {
         transport,
         protocols: accepted.protocols,
@@ -59,6 +67,7 @@ pub(super) async fn connection<A: Application>(
         backpressure: Backpressure::default(),
         slot: accepted.slot,
         _handshake: handshake,
+        _certificate_use: certificate_use,
         _guard: accepted.guard,
     });
     let handler = Arc::new(application.connect(Arc::clone(&client)));

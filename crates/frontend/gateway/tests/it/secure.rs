@@ -33,6 +33,7 @@ impl Secure for FakeTls {
             Ok(TlsConnection {
                 stream: Box::new(socket),
                 common_name: Some("ada".into()),
+                validity: None,
             })
         })
     }

@@ -1,6 +1,7 @@
 //! Reports the member's problems: to the console, to health checks and as a metric.
 
 use super::{alone, leased_keys};
+use crate::client_metrics::ClientMetrics;
 use crate::monitor::Monitor;
 use console::pb::finding::Kind;
 use console::pb::{Finding, MemberHealth};
@@ -53,6 +54,11 @@ impl Monitor {
         findings.extend(alone.map(|detail| Kind::Settings.found(detail)));
         let key_bytes = self.node.read_leases(|leases| leases.key_bytes()) as u64;
         findings.extend(leased_keys::finding(key_bytes, self.options.memory_limit));
+        findings.extend(self.frontend.certificates().finding());
+        // Without a leader, its keys may be outdated.
+        if self.node.leader().is_some() {
+            findings.extend(self.services.lock().finding());
+        }
         findings
     }
 
@@ -72,8 +78,9 @@ impl Monitor {
         health
     }
 
-    /// Adds the metric `quorate_problem`.
+    /// Adds `quorate_problem`, and the metrics of services and client certificates.
     pub fn register(self: &Arc<Self>, registry: &Registry) -> prometheus::Result<()> {
+        registry.register(Box::new(ClientMetrics::new(self)?))?;
         let options = Opts::new(
             "quorate_problem",
             "Whether this member has a problem of this kind.",

@@ -6,8 +6,8 @@ mod saved_authors;
 use crate::files::events_file::EventsFile;
 use crate::gauges::Gauges;
 use crate::monitor::Monitor;
-use crate::status;
 use crate::system::{disk, time_ms};
+use crate::{services, status};
 use console::pb::ClientLoad;
 use model::MemberEvent;
 use mvcc::Read;
@@ -54,7 +54,8 @@ impl Recording {
     pub async fn run(self) {
         let monitor = &self.monitor;
         if !monitor.options.records {
-            return observe_member(monitor).await;
+            tokio::join!(observe_member(monitor), services::observe(monitor));
+            return;
         }
         let (loaded, has_loaded) = tokio::sync::oneshot::channel();
         let keep = async {
@@ -75,6 +76,7 @@ impl Recording {
             cluster,
             revision_times::observe(monitor),
             observe_member(monitor),
+            services::observe(monitor),
             keep,
             self.authors.run()
         );
@@ -185,6 +187,7 @@ async fn observe_member(monitor: &Monitor) {
     loop {
         ticks.tick().await;
         monitor.options.rejections.log_unnamed();
+        monitor.frontend.certificates().review(time_ms());
         let seconds = std::mem::replace(&mut counted, Instant::now())
             .elapsed()
             .max(TICK);

@@ -2,10 +2,11 @@
 
 mod dashboard;
 mod prometheus;
+mod services;
 
 use dashboard::Dashboard;
 use dashboard::Expect::{Alert, AllGraphsHaveEnded, AllPanelsHaveData, NoAlert, NoProblem, Problem, Shows};
-use e2e_tests::{DiskFaults, Member, Network, Setup, eventually, inside};
+use e2e_tests::{Authority, DiskFaults, Member, Network, Setup, eventually, inside};
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 use prerequisites::needs;
 use prometheus::{Prometheus, config_file, target};
@@ -20,7 +21,12 @@ const STORE_QUOTA: &str = "Store, share of the quota";
 #[needs("prometheus")]
 #[tokio::test(flavor = "multi_thread")]
 async fn members_fail_one_by_one_beside_a_healthy_cluster() {
+    let (authority, backup) = (Authority::new(), tempfile::tempdir().unwrap());
     let mut cluster = Setup::default()
+        .peer_tls(&authority)
+        .flag(&format!("--backup-destination={}", backup.path().display()))
+        .flag("--backup-interval=1s")
+        .flag("--metrics-service-prefixes=/services/")
         .flag("--quota-prefixes=/a/=4keys,/b/=1MiB")
         .start(3)
         .await;

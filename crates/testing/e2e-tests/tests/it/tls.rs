@@ -571,3 +571,60 @@ fn contradictory_tls_flags_are_rejected_with_etcd_errors() {
     let text = refusal(&["--cipher-suites=TLS_RSA_WITH_ROT13"]);
     assert!(text.contains("unexpected TLS cipher suite"), "{text}");
 }
+
+/// Catches a warning that strangers can cause, that tells them a client's name, or that outlasts the renewal.
+#[prerequisites::needs("curl")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_warns_before_the_certificate_of_a_client_expires() {
+    const PROBLEM: &str = "quorate_problem{kind=\"client_certificate_expires\"}";
+    let authority = Authority::new();
+    let cluster = mutual(&authority).launch(1);
+    let client = |identity| CliClient::new(&cluster.endpoints(), &authority, Some(&identity));
+    let observer = authority.issue("observer", 2);
+    let url = format!("{}/metrics", cluster.members[0].endpoint());
+    let (ca, certificate, key) = (authority.file(), &observer.certificate, &observer.key);
+    let scrape = || curl(&["--cacert", &ca, "--cert", certificate, "--key", key, &url]).1;
+    let first_expiry = || -> i64 {
+        let (text, name) = (
+            scrape(),
+            "quorate_tls_client_certificate_not_after_timestamp_seconds ",
+        );
+        let value = text.lines().find_map(|line| line.strip_prefix(name));
+        value.expect(&text).parse().unwrap()
+    };
+    let expect_problem = async |value: u8| {
+        eventually(TIMEOUT, async || {
+            anyhow::ensure!(scrape().contains(&format!("{PROBLEM} {value}")), "not {value}");
+            Ok(())
+        })
+        .await
+    };
+    expect_problem(0).await;
+    let distant = first_expiry();
+    let strangers = Authority::new();
+    let (is_served, text) = client(strangers.issue_expiring("mallory")).with(quoratectl(), &["get", "a"]);
+    assert!(!is_served, "{text}");
+    assert_eq!(first_expiry(), distant);
+
+    client(authority.issue_expiring("nightly"))
+        .eventually_ok(&["get", "a"])
+        .await;
+    expect_problem(1).await;
+    assert!(first_expiry() < distant && !scrape().contains("nightly"));
+    logged(&cluster.members[0], "certificate needs renewal").await;
+    let log = cluster.members[0].log();
+    let warnings = Vec::from_iter(log.lines().filter(|line| line.contains("needs renewal")));
+    assert!(
+        matches!(warnings[..], [line] if line.contains("nightly") && line.contains("127.0.0.1")),
+        "{log}"
+    );
+    let top = client(authority.issue("admin", 3)).ok(&["top"]);
+    assert!(
+        top.contains("the certificate of a client expires in 23 h"),
+        "{top}"
+    );
+
+    client(authority.issue("nightly", 4)).ok(&["get", "a"]);
+    expect_problem(0).await;
+    assert_eq!(first_expiry(), distant);
+}
