@@ -116,6 +116,15 @@ impl Access {
         };
         // The client's warning about each failed attempt would bury the message that says what the pod waits for.
         let (client, list) = request.with_subscriber(NoSubscriber::new()).await?;
+        // A learner lists the members, but cannot change them.
+        let responder = list.header.map(|header| header.member_id);
+        if list
+            .members
+            .iter()
+            .any(|member| member.is_learner && Some(member.id) == responder)
+        {
+            return Ok(None);
+        }
         let members = release.members(list.header.as_ref(), &list.members);
         let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
         let has_plain_peers = urls.all(|url| url.starts_with("http://"));

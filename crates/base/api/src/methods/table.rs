@@ -105,7 +105,7 @@ methods! {
         Txn "Txn"                                   Unary        Request Keys       Never     Collected Space    Write       Atomic Prefixed  Keys    Request Refused  ["kv/txn"],
         DeleteRange "DeleteRange"                   Unary        Request Keys       Never     Collected Requests Write       Atomic Prefixed  Keys    Always  Refused  ["kv/deleterange"],
         Compact "Compact"                           Unary        None    Root       Never     Encoded   Requests Maintenance Atomic Refused   Cleared Always  Refused  ["kv/compaction"],
-        RangeStream "RangeStream"                   ServerStream Request Keys       Responses Streamed  Requests Read        None   Refused   Kept    Request Refused  [],
+        RangeStream "RangeStream"                   ServerStream Request Keys       Responses Streamed  Requests Read        None   Refused   Kept    Request Served   [],
     }
     Watch "etcdserverpb.Watch" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
@@ -117,14 +117,14 @@ methods! {
         LeaseGrant "LeaseGrant"                     Unary        None    User       Never     Encoded   Requests Write       Atomic NoKeys    Kept    Always  Refused  ["lease/grant"],
         LeaseRevoke "LeaseRevoke"                   Unary        Any     User       Never     Encoded   Requests Write       Atomic Prefixed  Cleared Always  Refused  ["lease/revoke", "kv/lease/revoke"],
         LeaseTimeToLive "LeaseTimeToLive"           Unary        None    User       Never     Encoded   Requests Read        None   Prefixed  Kept    Always  Refused  ["lease/timetolive", "kv/lease/timetolive"],
-        LeaseLeases "LeaseLeases"                   Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Refused  ["lease/leases", "kv/lease/leases"],
+        LeaseLeases "LeaseLeases"                   Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Served   ["lease/leases", "kv/lease/leases"],
     }
     Cluster "etcdserverpb.Cluster" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
         MemberAdd "MemberAdd"                       Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["cluster/member/add"],
         MemberRemove "MemberRemove"                 Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["cluster/member/remove"],
         MemberUpdate "MemberUpdate"                 Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["cluster/member/update"],
-        MemberList "MemberList"                     Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    Request Refused  ["cluster/member/list"],
+        MemberList "MemberList"                     Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    Request Served   ["cluster/member/list"],
         MemberPromote "MemberPromote"               Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["cluster/member/promote"],
     }
     Maintenance "etcdserverpb.Maintenance" {
@@ -143,7 +143,7 @@ methods! {
         AuthEnable "AuthEnable"                     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/enable"],
         AuthDisable "AuthDisable"                   Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/disable"],
         AuthStatus "AuthStatus"                     Unary        None    Anyone     Never     Encoded   Requests Read        None   NoKeys    Kept    Always  Refused  ["auth/status"],
-        Authenticate "Authenticate"                 Unary        None    Anyone     Never     Encoded   Requests Login       None   NoKeys    Kept    Always  Refused  ["auth/authenticate"],
+        Authenticate "Authenticate"                 Unary        None    Anyone     Never     Encoded   Requests Login       None   NoKeys    Kept    Always  Served   ["auth/authenticate"],
         UserAdd "UserAdd"                           Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/user/add"],
         UserGet "UserGet"                           Unary        None    User       Never     Encoded   Requests Permissions None   NoKeys    Kept    Always  Refused  ["auth/user/get"],
         UserList "UserList"                         Unary        None    Root       Never     Encoded   Requests Permissions None   NoKeys    Kept    Always  Refused  ["auth/user/list"],
@@ -202,16 +202,16 @@ methods! {
     }
     Health "grpc.health.v1.Health" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        HealthCheck "Check"                         Unary        None    Anyone     Never     Encoded   None     Read        None   NoKeys    Kept    None    Refused  [],
-        HealthList "List"                           Unary        None    Anyone     Never     Encoded   None     Read        None   NoKeys    Kept    None    Refused  [],
-        HealthWatch "Watch"                         Subscription None    Anyone     Never     Streamed  None     Read        None   NoKeys    Kept    None    Refused  [],
+        HealthCheck "Check"                         Unary        None    Anyone     Never     Encoded   None     Read        None   NoKeys    Kept    None    Served   [],
+        HealthList "List"                           Unary        None    Anyone     Never     Encoded   None     Read        None   NoKeys    Kept    None    Served   [],
+        HealthWatch "Watch"                         Subscription None    Anyone     Never     Streamed  None     Read        None   NoKeys    Kept    None    Served   [],
     }
     Reflection "grpc.reflection.v1.ServerReflection" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        Reflect "ServerReflectionInfo"              BidiStream   None    Anyone     Never     Streamed  Bytes    Read        None   NoKeys    Kept    None    Refused  [],
+        Reflect "ServerReflectionInfo"              BidiStream   None    Anyone     Never     Streamed  Bytes    Read        None   NoKeys    Kept    None    Served   [],
     }
     ReflectionAlpha "grpc.reflection.v1alpha.ServerReflection" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        ReflectAlpha "ServerReflectionInfo"         BidiStream   None    Anyone     Never     Streamed  Bytes    Read        None   NoKeys    Kept    None    Refused  [],
+        ReflectAlpha "ServerReflectionInfo"         BidiStream   None    Anyone     Never     Streamed  Bytes    Read        None   NoKeys    Kept    None    Served   [],
     }
 }

@@ -26,7 +26,6 @@ impl Handle {
         request: pb::AuthenticateRequest,
         client: Option<IpAddr>,
     ) -> Result<pb::AuthenticateResponse> {
-        self.node.require_voter_or_replica()?;
         for _ in 0..ATTEMPTS_MAX {
             // The proposal of a simple token shows whether this member's users were current. Only a failure needs the barrier.
             let auth = self.auth();
@@ -61,7 +60,6 @@ impl Handle {
         for _ in 0..ATTEMPTS_MAX {
             let mut is_current = false;
             if self.leader().is_some() {
-                self.node.require_voter_or_replica()?;
                 let barrier = tokio::time::timeout(QUORUM_PATIENCE, self.node.read_barrier());
                 is_current = matches!(barrier.await, Ok(Ok(())));
             }

@@ -190,7 +190,6 @@ impl Handle {
     /// Returns the ids of all leases, ordered by remaining time if this member is leader. The caller must be allowed to
     /// read every key of every lease.
     pub fn leases(&self, caller: &Caller) -> Result<Vec<LeaseId>> {
-        self.node.require_voter_or_replica()?;
         self.authorize_user(caller)?;
         let now = self.node.clock.now();
         let leases = self.node.state.lessor.lock().leases(now);

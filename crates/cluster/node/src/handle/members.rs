@@ -20,7 +20,6 @@ pub struct MemberChange {
 impl Handle {
     /// Returns the members by id, after a read barrier if `linearizable`. Any known user may list them.
     pub async fn members(&self, linearizable: bool, caller: &Caller) -> Result<Vec<pb::Member>> {
-        self.node.require_voter_or_replica()?;
         if linearizable {
             self.node.read_barrier().await?;
         }

@@ -27,7 +27,10 @@ impl NodeInner {
 
     /// Runs the checks that precede the proposal of a client's request.
     pub fn check_request(&self, request: &Request, mut principal: Principal<'_>) -> Result<()> {
-        self.require_voter_or_replica()?;
+        // Without a login, a learner could serve nothing while authentication is enabled.
+        if !matches!(request, Request::Authenticate(_)) {
+            self.require_voter_or_replica()?;
+        }
         // A write with an old revision may be repeated without further checks, so it must pass them like any other.
         if principal.revision != 0 {
             principal = self.state.auth().refresh(principal);

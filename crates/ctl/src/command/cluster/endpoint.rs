@@ -11,7 +11,9 @@ use crate::manual::Page;
 use crate::print::{Format, Health, Report};
 use clap::{Args, Subcommand};
 use client::Client;
-use client::pb::etcdserverpb::{AlarmType, HashKvRequest, RangeRequest, StatusRequest, StatusResponse};
+use client::pb::etcdserverpb::{
+    AlarmType, HashKvRequest, MemberListRequest, RangeRequest, StatusRequest, StatusResponse,
+};
 use model::pb::quorate::console::v1::Finding;
 use model::pb::quorate::console::v1::finding::Kind;
 use model::sentences;
@@ -189,29 +191,33 @@ async fn check(context: &Context, endpoint: String) -> (Checked, Option<Reached>
         key: "health".into(),
         ..Default::default()
     };
-    let response = client.range(request).await;
+    let mut response = ignore_denial(client.range(request).await);
+    let is_learner = matches!(&response, Err(error) if error.is(model::Rejection::NotSupportedForLearner));
+    if is_learner {
+        // This also waits until the member has caught up with a quorum.
+        response = ignore_denial(client.member_list(MemberListRequest { linearizable: true }).await);
+    }
     let took = Some(begin.elapsed());
     let mut status = StatusResponse::default();
     let findings = findings(&client).await;
     let stall = own_problems(&findings, &endpoint);
     let problem = match response {
-        // A permission error comes after the quorum has agreed, so the member is healthy.
-        Err(error) if !error.is(model::Rejection::PermissionDenied) => Some(Problem::Request(error)),
+        Err(error) => Some(Problem::Request(error)),
         _ if !stall.is_empty() => Some(Problem::Other(stall)),
-        _ => match alarm::list(&client).await {
+        _ => match alarms(&client, is_learner).await {
             Err(_) => Some(Problem::Other("Unable to fetch the alarm list".to_owned())),
-            Ok(response) if response.alarms.is_empty() => {
+            Ok(alarms) if alarms.is_empty() => {
                 // A user who may not read the status still gets the other checks.
                 status = client.status(StatusRequest {}).await.unwrap_or_default();
                 split_brain(&findings, &status.errors, &endpoint).map(Problem::SplitBrain)
             }
-            Ok(response) => {
-                let name = |alarm: &client::pb::etcdserverpb::AlarmMember| match alarm.alarm() {
+            Ok(alarms) => {
+                let name = |alarm: &AlarmType| match alarm {
                     AlarmType::Nospace => "NOSPACE ",
                     AlarmType::Corrupt => "CORRUPT ",
                     AlarmType::None => "UNKNOWN ",
                 };
-                let names: String = response.alarms.iter().map(name).collect();
+                let names: String = alarms.iter().map(name).collect();
                 Some(Problem::Other(format!("Active Alarm(s): {names}")))
             }
         },
@@ -224,6 +230,28 @@ async fn check(context: &Context, endpoint: String) -> (Checked, Option<Reached>
             status,
         }),
     )
+}
+
+/// A permission error comes after the quorum has agreed, so the member is healthy.
+fn ignore_denial<T>(response: client::Result<T>) -> client::Result<()> {
+    match response {
+        Err(error) if !error.is(model::Rejection::PermissionDenied) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the active alarms. Listing them is a proposal, so those of a learner come from its findings.
+async fn alarms(client: &Client, is_learner: bool) -> client::Result<Vec<AlarmType>> {
+    if !is_learner {
+        let listed = alarm::list(client).await?.alarms;
+        return Ok(listed.iter().map(|alarm| alarm.alarm()).collect());
+    }
+    let alarm = |finding: &Finding| match finding.kind() {
+        Kind::StoreFull => Some(AlarmType::Nospace),
+        Kind::DataDiffers => Some(AlarmType::Corrupt),
+        _ => None,
+    };
+    Ok(client.findings().await?.iter().filter_map(alarm).collect())
 }
 
 /// etcd has no such list, and a member that does not respond fails the other checks.

@@ -87,7 +87,7 @@ async fn fault(context: &Context, learner: &Member) -> Option<Fault> {
     };
     match timeout(TIMEOUT, status).await {
         Ok(Ok(status)) => (status.leader == 0).then_some(Fault::CutOff),
-        // An ordinary learner refuses a login.
+        // A learner that runs etcd refuses a login.
         Ok(Err(error)) if error.is(Rejection::NotSupportedForLearner) => None,
         Ok(Err(error)) if !error.is_transient() && !matches!(error, client::Error::Unreachable(_)) => None,
         Ok(Err(_)) | Err(_) => Some(Fault::Silent),

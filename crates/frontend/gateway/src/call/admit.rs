@@ -60,8 +60,7 @@ pub(super) fn admit(
 ) -> Result<Admitted, Status> {
     let (rpc_thread, method) = (&*connection.rpc_thread, call.method);
     let node = &rpc_thread.shared.node;
-    if !node.is_voter_or_replica() && method.rules().learners == Learners::Refused && !headers.is_status_login
-    {
+    if !node.is_voter_or_replica() && method.rules().learners == Learners::Refused {
         return Err(rejected(Rejection::NotSupportedForLearner));
     }
     connection.version.count(rpc_thread, method, headers.version)?;
@@ -79,7 +78,7 @@ pub(super) fn admit(
     Ok(Admitted { charge, delay })
 }
 
-/// Fault: any call passes a learner, or a member without a quorum, with the header of a status login.
+/// Fault: any call passes a member without a quorum, with the header of a status login.
 #[cfg(test)]
 #[test]
 fn only_a_login_with_the_header_needs_no_quorum() {

@@ -27,11 +27,7 @@ pub(super) async fn authorize(shared: &Shared, method: Rpc, request: &Parts) -> 
     let result = check(shared, method, &credentials).await?;
     // The caller can have got its permission through another member a moment ago.
     let node = &shared.node;
-    if result.is_err()
-        && node.leader().is_some()
-        && node.is_voter_or_replica()
-        && node.read_barrier().await.is_ok()
-    {
+    if result.is_err() && node.leader().is_some() && node.read_barrier().await.is_ok() {
         return check(shared, method, &credentials).await?;
     }
     result

@@ -49,7 +49,7 @@ async fn learner_serves_only_serializable_reads() {
         "{refused}"
     );
     // The node refuses a put too, but only the gateway refuses this call.
-    let refused = client.leases().await.unwrap_err().to_string();
+    let refused = client.user_list().await.unwrap_err().to_string();
     assert!(refused.contains("not supported for learner"), "{refused}");
     let serializable = etcd_client::GetOptions::new().with_serializable();
     client

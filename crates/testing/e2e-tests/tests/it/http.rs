@@ -85,30 +85,6 @@ async fn metrics_port_responds_before_the_first_quorum() {
     assert_eq!(get(port, "/readyz").await.unwrap().0, 200);
 }
 
-/// Fault: probes and nightly jobs fail for as long as the cluster has a spare.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_learner_is_healthy_and_maintains_its_own_store() {
-    let mut cluster = Cluster::start(1).await;
-    let learner = cluster.add_member(true).await;
-    cluster.members[learner].start();
-    cluster.members[learner]
-        .wait_for_log("ready to serve client requests")
-        .await;
-    let port = cluster.members[learner].client_port;
-    e2e_tests::eventually(std::time::Duration::from_secs(30), || async {
-        let (status, body) = get(port, "/health").await?;
-        anyhow::ensure!(status == 200, "{body}");
-        Ok(())
-    })
-    .await;
-    assert_eq!(get(port, "/readyz").await.unwrap().0, 503);
-    let ctl = crate::ctl::quoratectl(&cluster.endpoints()[..1]);
-    for command in [&["defrag"][..], &["endpoint", "hashkv"]] {
-        let output = ctl.ok(&[command, &["--cluster"]].concat());
-        assert!(output.contains(&format!(":{port}")), "{output}");
-    }
-}
-
 /// Fault: a test that lets the kernel choose the port can't find the member.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_logs_the_port_that_it_got_for_port_0() {

@@ -79,6 +79,7 @@ mod replicas;
 mod restore;
 mod revert;
 mod revocation;
+mod roles;
 mod saturation;
 mod service;
 mod sites;

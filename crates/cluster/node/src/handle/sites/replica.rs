@@ -84,7 +84,7 @@ impl Handle {
         self.node.is_replica()
     }
 
-    /// Returns whether this member serves the whole API. Any other serves only serializable ranges, status and snapshots.
+    /// Returns whether this member serves the whole API. Any other serves only its local state, logins and the member list.
     pub fn is_voter_or_replica(&self) -> bool {
         self.node.require_voter_or_replica().is_ok()
     }
