@@ -121,6 +121,8 @@ pub use space::CompactionBug;
 pub use space::log_retention::DiskSpace;
 pub use space::quotas::{Quota, QuotaScope};
 #[doc(hidden)]
+pub use tasks::leader_calls::OneWayBug;
+#[doc(hidden)]
 pub use tasks::publish::ReadyBug;
 
 pub use mvcc::{FORMAT as STORE_FORMAT, downgrade as downgrade_store};

@@ -167,6 +167,11 @@ impl Peers {
         self.shared.peer(id)?.connected_for()
     }
 
+    /// Returns whether calls such as renewals can reach the member. Unlike Raft messages, they need a connection from this one.
+    pub fn can_call(&self, id: MemberId) -> bool {
+        self.shared.peer(id).is_some_and(|peer| peer.is_responsive())
+    }
+
     /// Returns the release of a member that this one refuses.
     pub fn outdated(&self, id: MemberId) -> Option<Outdated> {
         self.shared.peer(id)?.outdated()

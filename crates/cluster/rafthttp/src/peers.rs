@@ -132,15 +132,27 @@ impl Peers {
         }
     }
 
+    /// Returns whether calls such as renewals can reach the member.
+    pub fn can_call(&self, id: MemberId) -> bool {
+        match self.etcd(id) {
+            Some((_, member)) => member.can_call(),
+            None => self.quorate.can_call(id),
+        }
+    }
+
     /// Returns the release of a member that runs too old a version of Quorate.
     pub fn outdated(&self, id: MemberId) -> Option<peer::Outdated> {
         self.quorate.outdated(id)
     }
 
+    /// Returns whether the member has opened a stream to this one.
+    pub fn is_called_by(&self, id: MemberId) -> bool {
+        self.etcd(id).is_some_and(|(_, member)| member.has_stream()) || self.quorate.is_called_by(id)
+    }
+
     /// Returns whether the member is connected, or has opened a stream to this one.
     pub fn has_contact(&self, id: MemberId) -> bool {
-        let etcd_calls = self.etcd(id).is_some_and(|(_, member)| member.has_stream());
-        self.connected_for(id).is_some() || etcd_calls || self.quorate.is_called_by(id)
+        self.connected_for(id).is_some() || self.is_called_by(id)
     }
 
     /// Subscribes to new connections to members that run Quorate.
@@ -181,7 +193,7 @@ impl Peers {
             return self.quorate.keep_alives(leader, ids).await;
         };
         let (client, urls) = (shared.client(leader), member.urls());
-        limit(&shared, leader, client.keep_alives(&urls, &ids)).await
+        limit(&shared, &member, client.keep_alives(&urls, &ids)).await
     }
 
     /// Sends the remaining times of leases to the next leader, if that runs Quorate.
@@ -207,7 +219,7 @@ impl Peers {
             return self.quorate.time_to_live(leader, request).await;
         };
         let (client, urls) = (shared.client(leader), member.urls());
-        limit(&shared, leader, client.time_to_live(&urls, request)).await
+        limit(&shared, &member, client.time_to_live(&urls, request)).await
     }
 
     /// Promotes a learner at `leader`. Returns the members.
@@ -222,7 +234,7 @@ impl Peers {
             return Ok(self.quorate.promote(leader, request).await?.members);
         };
         let (client, urls) = (shared.client(leader), member.urls());
-        limit(&shared, leader, client.promote(&urls, learner, token)).await
+        limit(&shared, &member, client.promote(&urls, learner, token)).await
     }
 
     /// Queries a member for the hash of its keys.
@@ -235,7 +247,7 @@ impl Peers {
             return self.quorate.hash_kv(id, request).await;
         };
         let (client, urls) = (shared.client(id), member.urls());
-        limit(&shared, id, client.hash_kv(&urls, request.revision)).await
+        limit(&shared, &member, client.hash_kv(&urls, request.revision)).await
     }
 
     /// Queries a member for its state, as the console shows it.
@@ -366,13 +378,18 @@ impl Peers {
 
 async fn limit<T>(
     shared: &Shared,
-    to: MemberId,
+    to: &RemoteMember,
     request: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    match tokio::time::timeout(shared.request_timeout, request).await {
-        Ok(result) => result,
-        Err(_) => Err(Error::TimedOut { peer: to.to_string() }),
+    let Ok(result) = tokio::time::timeout(shared.request_timeout, request).await else {
+        return Err(Error::TimedOut {
+            peer: to.id.to_string(),
+        });
+    };
+    if matches!(result, Err(Error::Unreachable { .. })) {
+        to.call_failed.notify_one();
     }
+    result
 }
 
 impl Transport for Peers {

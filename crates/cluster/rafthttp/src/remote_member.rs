@@ -68,6 +68,8 @@ pub(crate) struct RemoteMember {
     program: watch::Sender<Program>,
     /// Ends the backoff: the URLs changed, or the member is probably reachable again.
     retry: Notify,
+    /// A call has failed for lack of a connection.
+    pub call_failed: Notify,
     /// Messages for which the member has not opened a stream.
     pub posts: Outbox,
     streams: Mutex<Streams>,
@@ -81,6 +83,8 @@ struct State {
     urls: Vec<String>,
     self_announced: bool,
     connected_since: Option<Instant>,
+    /// Whether new connections fail. Streams that are open may still work.
+    cannot_connect: bool,
     /// Last logged reason why the member could not be reached.
     last_error: String,
 }
@@ -133,6 +137,7 @@ impl RemoteMember {
             }),
             program: watch::Sender::new(program),
             retry: Notify::new(),
+            call_failed: Notify::new(),
             posts: Outbox::default(),
             streams: Mutex::default(),
             tasks: Mutex::default(),
@@ -140,6 +145,9 @@ impl RemoteMember {
         });
         let tasks = [
             shared.runtime.spawn(run(member.clone(), shared.clone())),
+            shared
+                .runtime
+                .spawn(check_failed_calls(member.clone(), shared.clone())),
             shared
                 .runtime
                 .spawn(post_messages(member.clone(), shared.clone())),
@@ -209,6 +217,12 @@ impl RemoteMember {
     /// Returns how long both streams from a member that runs etcd have been open.
     pub fn connected_for(&self) -> Option<Duration> {
         self.state.lock().connected_since.map(|since| since.elapsed())
+    }
+
+    /// Returns whether calls reach a member that runs etcd.
+    pub fn can_call(&self) -> bool {
+        let state = self.state.lock();
+        state.connected_since.is_some() && !state.cannot_connect
     }
 
     pub fn set_connected(&self, connected: bool) {
@@ -344,6 +358,23 @@ async fn run(member: Arc<RemoteMember>, shared: Arc<Shared>) {
             () = tokio::time::sleep(pause) => {}
             () = member.retry.notified() => {}
         }
+    }
+}
+
+/// Each call opens a connection. That can fail while the streams work, as during an outage of DNS.
+async fn check_failed_calls(member: Arc<RemoteMember>, shared: Arc<Shared>) {
+    loop {
+        member.call_failed.notified().await;
+        while shared
+            .client(member.id)
+            .connect_any(&member.urls())
+            .await
+            .is_err()
+        {
+            member.state.lock().cannot_connect = true;
+            tokio::time::sleep(BACKOFF_MAX).await;
+        }
+        member.state.lock().cannot_connect = false;
     }
 }
 

@@ -147,6 +147,15 @@ impl Network {
         self.rule(to, &format!("-A INPUT -s {} -j DROP", self.address(from)));
     }
 
+    /// Drops the packets of the connections that one member opens to another. Those in the other direction still work.
+    pub fn block_connections(&self, from: usize, to: usize, peer_port: u16) {
+        let source = self.address(from);
+        self.rule(
+            to,
+            &format!("-A INPUT -p tcp -s {source} --dport {peer_port} -j DROP"),
+        );
+    }
+
     /// Cuts a member off from all others, in both directions.
     pub fn isolate(&self, member: usize) {
         for other in (0..self.members).filter(|other| *other != member) {

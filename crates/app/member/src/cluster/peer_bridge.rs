@@ -161,6 +161,14 @@ impl node::Peers for PeerClient {
         self.peers.connected_for(member)
     }
 
+    fn can_call(&self, member: MemberId) -> bool {
+        self.peers.can_call(member)
+    }
+
+    fn is_called_by(&self, member: MemberId) -> bool {
+        self.peers.is_called_by(member)
+    }
+
     fn has_contact(&self, member: MemberId) -> bool {
         self.peers.has_contact(member)
     }

@@ -19,6 +19,9 @@ impl Handle {
         if self.leader().is_none() {
             found.push(Kind::NoLeader.found(Rejection::NoLeader.message()));
         }
+        if *node.leadership.is_unreachable.borrow() {
+            found.push(Kind::BrokenLink.found("it cannot connect to the leader, and so renews no leases"));
+        }
         for alarm in self.alarms().list(AlarmType::None as i32) {
             let kind = match alarm.alarm() {
                 AlarmType::Nospace => Kind::StoreFull,
@@ -75,7 +78,7 @@ impl Handle {
         let lasting = self.findings().into_iter().filter(|finding| {
             !matches!(
                 finding.kind(),
-                Kind::Lagging | Kind::StalledLog | Kind::OpenPeerPort
+                Kind::BrokenLink | Kind::Lagging | Kind::StalledLog | Kind::OpenPeerPort
             )
         });
         lasting.map(|finding| finding.detail).collect()

@@ -174,6 +174,11 @@ impl Handle {
         self.node.leadership.lagging.subscribe()
     }
 
+    /// Subscribes to whether this member follows a leader that it cannot call, and so renews no leases.
+    pub fn unreachable_leader_watch(&self) -> watch::Receiver<bool> {
+        self.node.leadership.is_unreachable.subscribe()
+    }
+
     /// Returns whether this member is leader.
     pub fn is_leader(&self) -> bool {
         self.node.leads()

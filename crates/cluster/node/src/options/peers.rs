@@ -140,6 +140,16 @@ pub trait Peers: Send + Sync + 'static {
     /// Returns for how long the member has been connected without interruption; `None` if it is not connected.
     fn connected_for(&self, member: MemberId) -> Option<Duration>;
 
+    /// Returns whether calls such as renewals can reach the member.
+    fn can_call(&self, member: MemberId) -> bool {
+        self.connected_for(member).is_some()
+    }
+
+    /// Returns whether the member has a connection for its calls to this one.
+    fn is_called_by(&self, member: MemberId) -> bool {
+        self.connected_for(member).is_some()
+    }
+
     /// Returns whether a running process with the member's ID is connected, in either direction.
     fn has_contact(&self, member: MemberId) -> bool {
         self.connected_for(member).is_some()

@@ -16,6 +16,8 @@ pub(crate) struct LeadershipState {
     changed: Notify,
     /// Whether this member is far behind the leader, or otherwise unfit to serve.
     pub lagging: watch::Sender<bool>,
+    /// Whether calls cannot reach the leader, although Raft messages do.
+    pub is_unreachable: watch::Sender<bool>,
 }
 
 #[derive(Clone, Copy)]
@@ -44,6 +46,7 @@ impl LeadershipState {
             leader: watch::Sender::new(None),
             changed: Notify::new(),
             lagging: watch::Sender::new(false),
+            is_unreachable: watch::Sender::new(false),
         }
     }
 

@@ -2,6 +2,7 @@
 //! production as in the simulator.
 
 mod auto_compaction;
+pub(crate) mod leader_calls;
 mod member_lists;
 pub(crate) mod publish;
 mod removal;
@@ -27,6 +28,7 @@ pub(crate) fn spawn_all(node: &Arc<NodeInner>) {
     tokio::spawn(crate::leases::checkpoints::run(node.clone()));
     tokio::spawn(crate::handle::pending_voters::run(node.clone()));
     tokio::spawn(member_lists::run(node.clone()));
+    tokio::spawn(leader_calls::run(node.clone()));
     tokio::spawn(traces::run(node.clone()));
     tokio::spawn(crate::handle::sites::lag::run(node.clone()));
     tokio::spawn(lost_writes::hide_entries(node.clone()));

@@ -208,6 +208,7 @@ async fn run_stream(
             response = tokio::time::timeout_at(last_received + BATCH_TIMEOUT, response.message()) => match response {
                 Ok(Ok(Some(batch))) => {
                     last_received = Instant::now();
+                    peer.heard(last_received);
                     if let Err(status) = receive_reverse(shared, peer.id, &received, batch) {
                         break Some(status);
                     }

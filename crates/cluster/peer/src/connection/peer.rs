@@ -1,5 +1,6 @@
 //! State of the connection to one member.
 
+use super::BATCH_INTERVAL;
 use super::direct::send::Lane;
 use super::routes::Routes;
 use crate::metrics::PeerMetrics;
@@ -47,6 +48,8 @@ struct State {
 struct Connection {
     channel: Channel,
     since: Instant,
+    /// Time of the last batch in the response stream.
+    heard: Instant,
 }
 
 impl PeerConnection {
@@ -123,6 +126,21 @@ impl PeerConnection {
         Some(self.state.lock().connection.as_ref()?.channel.clone())
     }
 
+    /// Returns whether there is a connection that has not missed a sign of life. Short leases would expire before a silent
+    /// one is closed.
+    pub(crate) fn is_responsive(&self) -> bool {
+        let connection = &self.state.lock().connection;
+        connection
+            .as_ref()
+            .is_some_and(|it| it.heard.elapsed() < 2 * BATCH_INTERVAL)
+    }
+
+    pub(super) fn heard(&self, now: Instant) {
+        if let Some(connection) = &mut self.state.lock().connection {
+            connection.heard = now;
+        }
+    }
+
     pub(crate) fn stop(&self) {
         for task in [&self.task, &self.snapshot] {
             if let Some(task) = task.lock().take() {
@@ -148,7 +166,11 @@ impl PeerConnection {
     pub(super) fn connected(&self, channel: Channel, since: Instant) {
         let mut state = self.state.lock();
         state.last_error.clear();
-        state.connection = Some(Connection { channel, since });
+        state.connection = Some(Connection {
+            channel,
+            since,
+            heard: since,
+        });
         drop(state);
         self.routes.set_connected(true);
         self.metrics.active.set(1);

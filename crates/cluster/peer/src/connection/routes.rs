@@ -2,7 +2,8 @@
 //!
 //! Sometimes two members can connect in one direction only, because of a firewall or because one rejects the other's
 //! certificate. etcd keeps working then, as its streams are opened by the receiver. Here, the response stream takes
-//! over.
+//! over. It carries no calls, because they must pass the checks of their receiver's peer port. `node/src/tasks/leader_calls.rs`
+//! deals with a leader that can't be called.
 
 use super::batch;
 use super::peer::PeerConnection;

@@ -79,24 +79,27 @@ impl AsyncWrite for PipeEnd {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_dead_connection_is_detected_within_seconds() {
-    let drops_data = Arc::new(AtomicBool::new(false));
+/// Connects two members. Each flag concerns the connections that one of them opens.
+async fn pair(a_drops_data: Arc<AtomicBool>, b_drops_data: Arc<AtomicBool>) -> (Node, Node) {
     let (to_b, b_incoming) = mpsc::unbounded_channel();
     let (to_a, a_incoming) = mpsc::unbounded_channel();
-    let node = |id, url: &str, incoming, other| {
+    let node = |id, url: &str, incoming, other, drops_data| {
         let incoming = tokio_stream::wrappers::UnboundedReceiverStream::new(incoming).boxed();
-        let pipe = Arc::new(PipeConnector {
-            other,
-            drops_data: drops_data.clone(),
-        });
+        let pipe = Arc::new(PipeConnector { other, drops_data });
         Node::start_with(CLUSTER, id, url.to_owned(), incoming, pipe, Network::new())
     };
-    let a = node(1, "http://a:1", a_incoming, to_b);
-    let b = node(2, "http://b:1", b_incoming, to_a);
+    let a = node(1, "http://a:1", a_incoming, to_b, a_drops_data);
+    let b = node(2, "http://b:1", b_incoming, to_a, b_drops_data);
     a.add_peer(&b);
     a.connected(&b).await;
     b.connected(&a).await;
+    (a, b)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_connection_is_detected_within_seconds() {
+    let drops_data = Arc::new(AtomicBool::new(false));
+    let (a, b) = pair(drops_data.clone(), drops_data.clone()).await;
 
     // An idle connection stays open, because keepalive pings are acknowledged.
     tokio::time::sleep(Duration::from_secs(300)).await;
@@ -108,4 +111,19 @@ async fn a_dead_connection_is_detected_within_seconds() {
     assert_eq!(a.peers.connected_for(b.id), None);
     assert!(!a.raft.now().unreachable.is_empty());
     assert_eq!(b.peers.connected_for(a.id), None);
+}
+
+/// Catches: a member keeps its clients until a silent connection is closed, which short leases do not survive.
+#[tokio::test(start_paused = true)]
+async fn a_silent_connection_counts_as_broken_before_it_is_closed() {
+    let drops_data = Arc::new(AtomicBool::new(false));
+    let (a, b) = pair(drops_data.clone(), Arc::default()).await;
+    for _ in 0..100 {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        assert!(a.peers.can_call(b.id));
+    }
+    drops_data.store(true, Ordering::Relaxed);
+    tokio::time::sleep(Duration::from_millis(2100)).await;
+    assert!(a.peers.connected_for(b.id).is_some());
+    assert!(!a.peers.can_call(b.id) && b.peers.can_call(a.id));
 }

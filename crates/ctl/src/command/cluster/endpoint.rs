@@ -12,7 +12,8 @@ use crate::print::{Format, Health, Report};
 use clap::{Args, Subcommand};
 use client::Client;
 use client::pb::etcdserverpb::{
-    AlarmType, HashKvRequest, MemberListRequest, RangeRequest, StatusRequest, StatusResponse,
+    AlarmType, HashKvRequest, LeaseTimeToLiveRequest, MemberListRequest, RangeRequest, StatusRequest,
+    StatusResponse,
 };
 use model::pb::quorate::console::v1::Finding;
 use model::pb::quorate::console::v1::finding::Kind;
@@ -200,6 +201,11 @@ async fn check(context: &Context, endpoint: String) -> (Checked, Option<Reached>
     let took = Some(begin.elapsed());
     let mut status = StatusResponse::default();
     let findings = findings(&client).await;
+    // A read needs no connection from the member to the leader. This query does, like a renewal.
+    if response.is_ok() && !is_learner && findings.iter().any(|it| it.kind() == Kind::BrokenLink) {
+        let request = LeaseTimeToLiveRequest { id: 1, keys: false };
+        response = ignore_denial(client.lease_time_to_live(request).await);
+    }
     let stall = own_problems(&findings, &endpoint);
     let problem = match response {
         Err(error) => Some(Problem::Request(error)),

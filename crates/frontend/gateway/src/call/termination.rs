@@ -62,7 +62,7 @@ pub(crate) fn stream_termination(
             if method == Rpc::LeaseKeepAlive
                 && failover.library() == Library::Node
                 && causes
-                    .wait_for(|cause| *cause == Some(Cause::CutOff))
+                    .wait_for(|cause| matches!(cause, Some(Cause::CutOff | Cause::UnreachableLeader)))
                     .await
                     .is_ok()
             {
@@ -73,7 +73,7 @@ pub(crate) fn stream_termination(
             }
             // Without a leader, the streams that need one end with etcd's error.
             let matters = |cause: Cause| {
-                is_moved && cause.stops(method.rules().quorum) && (cause == Cause::Lag || !needs_leader)
+                is_moved && cause.stops(method.rules().quorum) && (cause.has_leader() || !needs_leader)
             };
             failover.departure(causes, matters).await.status()
         };

@@ -15,6 +15,8 @@
 //! A member that [lags](node::Handle::lag_watch) does the same, without a further delay. It still renews leases, because that
 //! needs neither its log nor its store.
 //!
+//! A member that [cannot call its leader](node::Handle::unreachable_leader_watch) refuses renewals too, also without a delay.
+//!
 //! Only connections that send such requests are affected. Status, health, and serializable reads work as before.
 //!
 //! A client that was sent away connects again at once, to the same member first if it prefers that. This connection is
@@ -48,6 +50,8 @@ const WITHDRAWAL_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) enum Cause {
     /// It is far behind its leader.
     Lag,
+    /// It follows a leader that it cannot call.
+    UnreachableLeader,
     /// It has no leader, but the others may have one.
     CutOff,
     /// So many members are down that none can have a leader.
@@ -60,11 +64,17 @@ impl Cause {
         self != Cause::Lag || matches!(quorum, Quorum::Always | Quorum::Request)
     }
 
+    /// Returns whether the member knows a leader.
+    pub fn has_leader(self) -> bool {
+        matches!(self, Cause::Lag | Cause::UnreachableLeader)
+    }
+
     /// Returns a status after which etcd's clients resume a watch. They give up after the errors that they know by their
     /// text, such as `no leader`.
     pub fn status(self) -> Status {
         Status::unavailable(match self {
             Cause::Lag => "etcdserver: member lags behind the others",
+            Cause::UnreachableLeader => "etcdserver: member cannot connect to the leader",
             Cause::CutOff | Cause::Outage => "etcdserver: member has lost its leader",
         })
     }
@@ -185,15 +195,17 @@ pub(crate) fn login_status(shared: &Shared, error: node::Error, is_go_client: bo
     shared.quorum_loss.cause().map_or_else(timed_out, Cause::status)
 }
 
-/// Refuses requests while this member lags, or has had no leader for `timeout`. Returns when the node is dropped.
+/// Refuses requests while this member lags, cannot call its leader, or has had no leader for `timeout`. Returns when the node is dropped.
 pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
     let started = Instant::now();
     let mut leader = shared.node.leader_watch();
     let mut lag = shared.node.lag_watch();
+    let mut unreachable = shared.node.unreachable_leader_watch();
     let mut detector = Detector::new(timeout);
     loop {
         let has_leader = leader.borrow_and_update().is_some();
         let is_lagging = *lag.borrow_and_update();
+        let is_unreachable = *unreachable.borrow_and_update();
         let decision = detector.update(has_leader, started.elapsed());
         let cause = match decision {
             Decision::Refuse
@@ -202,6 +214,7 @@ pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
                 Some(Cause::Outage)
             }
             Decision::Refuse => Some(Cause::CutOff),
+            _ if is_unreachable => Some(Cause::UnreachableLeader),
             _ => is_lagging.then_some(Cause::Lag),
         };
         if shared.quorum_loss.set(cause) {
@@ -209,6 +222,9 @@ pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
                 Some(Cause::Lag) => {
                     tracing::warn!("member lags; refusing requests of clients that can use other members")
                 }
+                Some(Cause::UnreachableLeader) => tracing::warn!(
+                    "cannot connect to the leader; refusing requests of clients that can use other members"
+                ),
                 Some(Cause::CutOff) => tracing::warn!(
                     timeout = ?timeout,
                     "no leader for too long; refusing requests of clients that can use other members"
@@ -221,8 +237,8 @@ pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
             }
         }
         let wake_at = match decision {
-            Decision::Serve if !is_lagging => None,
-            Decision::ServeUntil(deadline) if !is_lagging => Some(started + deadline),
+            Decision::Serve if cause.is_none() => None,
+            Decision::ServeUntil(deadline) if cause.is_none() => Some(started + deadline),
             _ => {
                 // Again and again, because requests that were admitted earlier can still be on their way.
                 if cause != Some(Cause::Outage) {
@@ -235,6 +251,7 @@ pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
             tokio::select! {
                 changed = leader.changed() => changed,
                 changed = lag.changed() => changed,
+                changed = unreachable.changed() => changed,
             }
         };
         let changed = match wake_at {
@@ -334,11 +351,12 @@ mod tests {
 
     /// Catches: the slow writes of one client end the lease of another one at the same member.
     #[test]
-    fn only_a_member_without_a_leader_refuses_renewals() {
+    fn only_a_member_that_cannot_call_a_leader_refuses_renewals() {
         let loss = QuorumLoss::new();
         for (cause, patience, expected) in [
             (None, Patience::Leaves, [false, false]),
             (Some(Cause::Lag), Patience::Leaves, [false, true]),
+            (Some(Cause::UnreachableLeader), Patience::Leaves, [true, true]),
             (Some(Cause::CutOff), Patience::Leaves, [true, true]),
             (Some(Cause::CutOff), Patience::Waits, [false, false]),
         ] {

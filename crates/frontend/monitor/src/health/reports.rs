@@ -32,6 +32,7 @@ impl Monitor {
         for finding in self.node.findings() {
             match finding.kind() {
                 Kind::Settings => return Some(finding.detail),
+                Kind::BrokenLink => return Some("member cannot connect to the leader".into()),
                 Kind::Lagging => return Some("member lags behind the others".into()),
                 _ => {}
             }

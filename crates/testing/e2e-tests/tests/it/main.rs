@@ -64,6 +64,7 @@ mod mixed_cluster;
 mod mixed_faults;
 mod monitoring;
 mod network;
+mod one_way;
 mod outdated_peers;
 mod output_formats;
 mod peer_port;
