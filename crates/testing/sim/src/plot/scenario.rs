@@ -89,6 +89,8 @@ pub enum Scenario {
     IdleLease,
     /// A single member adds voters with a wrong URL. It keeps serving, and the mistake can be undone or corrected.
     MistypedVoter,
+    /// Connections can be opened in one direction only. Only a follower that can open none sends its clients away.
+    OneWayConnections,
 }
 
 impl Scenario {
@@ -153,6 +155,7 @@ impl Scenario {
             | Scenario::MostLogsHang
             | Scenario::RenewalsWithoutCommits
             | Scenario::NarrowLinks
+            | Scenario::OneWayConnections
             | Scenario::LeaderAfterFollower => SimConfig {
                 clients: 0,
                 watchers: 0,

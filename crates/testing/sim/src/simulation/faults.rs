@@ -13,6 +13,7 @@ enum Fault {
     Pause,
     Partition,
     OneWay,
+    OneWayConnections,
     Isolate,
     Heal,
     Stall,
@@ -46,6 +47,11 @@ impl Simulation {
             (on.pause, Fault::Pause),
             (on.partition, Fault::Partition),
             (on.one_way, Fault::OneWay),
+            // The checks of an operator and of a single faulty member don't expect a connected member to fail calls.
+            (
+                on.one_way && !self.config.has_operator() && self.config.faulty_member.is_none(),
+                Fault::OneWayConnections,
+            ),
             (on.partition || on.one_way, Fault::Isolate),
             (on.stall, Fault::Stall),
             (on.stall, Fault::Slow),
@@ -141,6 +147,10 @@ impl Simulation {
                 self.hosts[id].delays.disk_percent = Some(percent);
             }
             Fault::Partition | Fault::OneWay | Fault::Isolate => self.partition(fault, id),
+            Fault::OneWayConnections => {
+                let outward = self.rng.percent(50);
+                self.block_connections(id, outward);
+            }
             Fault::Eio | Fault::Full => self.fail_disk(id, fault == Fault::Full),
             Fault::Flip => self.flip(id),
             Fault::Clock => self.disturb_clock(id),
@@ -267,6 +277,19 @@ impl Simulation {
         for other in (0..self.hosts.len()).filter(|other| *other != id) {
             self.net.cut(id, other);
             self.net.cut(other, id);
+        }
+    }
+
+    /// Blocks the connections that a member opens, or those that the others open to it.
+    pub(super) fn block_connections(&mut self, id: usize, outward: bool) {
+        self.count("partitions");
+        let verb = if outward { "open" } else { "accept" };
+        self.record(&format!("h{id} cannot {verb} connections"));
+        for other in (0..self.hosts.len()).filter(|other| *other != id) {
+            match outward {
+                true => self.net.block(id, other),
+                false => self.net.block(other, id),
+            }
         }
     }
 

@@ -4,6 +4,7 @@ use super::repairs::Delivery;
 use super::{Event, Simulation};
 use crate::host::environment::Request;
 use crate::world::time::MILLI;
+use crate::world::transport::Link;
 use model::{MemberId, Rejection};
 use startup::{Addition, Answer, Caller, Fetched, Profile};
 
@@ -26,16 +27,22 @@ impl Simulation {
         else {
             return;
         };
-        let since = |id| {
-            let since = self.net.connected_since(from, self.route(from, id)?)?;
+        let link = |id| {
+            let to = self.route(from, id)?;
+            let since = self.net.connected_since(from, to)?;
             // Changes of the members wait for connections that have lasted five seconds. An operator makes many.
-            Some((id, if self.config.has_operator() { 0 } else { since }))
+            let since = if self.config.has_operator() { 0 } else { since };
+            let link = Link {
+                since: (!self.net.is_blocked(from, to)).then_some(since),
+                is_called: !self.net.is_blocked(to, from),
+            };
+            Some((id, link))
         };
         let connected = process
             .node
             .cluster()
             .listed()
-            .filter_map(|member| since(member.id.0))
+            .filter_map(|member| link(member.id.0))
             .collect();
         if let Some(process) = &mut self.hosts[from].process {
             process.set_connected(version, connected);
@@ -87,7 +94,7 @@ impl Simulation {
         let paused_until = self.hosts[to].delays.paused_until;
         if paused_until > self.now {
             self.schedule(paused_until, Event::Request(from, to, request));
-        } else if self.reaches(from, to) {
+        } else if self.reaches(from, to) && !self.net.is_blocked(from, to) {
             self.answer(from, to, *request);
             self.wake(to, self.now);
             self.wake(from, self.now);

@@ -3,6 +3,7 @@
 mod compactions;
 mod delays;
 mod guests;
+mod one_way;
 mod requests;
 mod results;
 mod returns;
@@ -98,6 +99,7 @@ impl Simulation {
             Scenario::FillingBurst => self.play_filling_burst(),
             Scenario::IdleLease => self.play_idle_lease(leader),
             Scenario::MistypedVoter => self.play_mistyped_voter(),
+            Scenario::OneWayConnections => self.play_one_way_connections(leader),
             Scenario::Switch => self.play_switch(leader),
             Scenario::MuteReplica => self.play_cut_off_replica(leader, false),
             Scenario::StalledReplicas(part) => self.play_stalled_replicas(leader, part),

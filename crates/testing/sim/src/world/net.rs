@@ -13,6 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Net {
     /// Pairs (from, to) of members between which messages are lost.
     cut: BTreeSet<(usize, usize)>,
+    /// Pairs (from, to) between which no connection can be opened. One in the other direction carries Raft messages both ways.
+    blocked: BTreeSet<(usize, usize)>,
     /// Members that clients cannot reach.
     unreachable: BTreeSet<usize>,
     /// Time at which the connection between two members was last established.
@@ -46,6 +48,19 @@ impl Net {
         self.cut.insert((from, to));
     }
 
+    /// Closes the connections that one member has opened to another, and blocks new ones.
+    pub(crate) fn block(&mut self, from: usize, to: usize) {
+        self.changed();
+        self.blocked.insert((from, to));
+        if self.is_blocked(to, from) {
+            self.cut.extend([(from, to), (to, from)]);
+        }
+    }
+
+    pub(crate) fn is_blocked(&self, from: usize, to: usize) -> bool {
+        self.blocked.contains(&(from, to))
+    }
+
     /// Drops the raft messages from and to a member until a time.
     pub fn reset(&mut self, member: usize, until: Nanos) {
         self.resets.insert(member, until);
@@ -59,7 +74,7 @@ impl Net {
     /// Ends all partitions.
     pub fn heal(&mut self, now: Nanos) {
         self.changed();
-        for (from, to) in std::mem::take(&mut self.cut) {
+        for (from, to) in &std::mem::take(&mut self.cut) | &std::mem::take(&mut self.blocked) {
             self.since.insert((from.min(to), from.max(to)), now);
         }
         self.unreachable.clear();
@@ -75,7 +90,7 @@ impl Net {
 
     /// Returns whether any partition is active.
     pub fn is_cut(&self) -> bool {
-        !self.cut.is_empty() || !self.unreachable.is_empty()
+        !self.cut.is_empty() || !self.blocked.is_empty() || !self.unreachable.is_empty()
     }
 
     /// Marks the connections as changed.
@@ -139,7 +154,10 @@ impl Net {
         rng: &mut Rng,
     ) -> DeliveryOutcome {
         let cut = match (envelope.from, envelope.to) {
-            (Endpoint::Host(from), Endpoint::Host(to)) => self.cut.contains(&(from, to)),
+            (Endpoint::Host(from), Endpoint::Host(to)) => {
+                let is_call = matches!(envelope.message, Message::Snapshot(..) | Message::PeerRequest(..));
+                self.cut.contains(&(from, to)) || (is_call && self.is_blocked(from, to))
+            }
             (Endpoint::Host(member), Endpoint::Clients) | (Endpoint::Clients, Endpoint::Host(member)) => {
                 self.unreachable.contains(&member)
             }

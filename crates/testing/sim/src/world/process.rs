@@ -6,7 +6,9 @@ use crate::plot::{Plot, Scenario};
 use crate::world::disk::Disk;
 use crate::world::store::Stores;
 use crate::world::time::{MILLI, Nanos, SECOND, SkewedClock};
-use crate::world::transport::{Endpoint, Message, Outbox, PeerRequest, SimTransport, VERSION, serve_peer};
+use crate::world::transport::{
+    Endpoint, Link, Message, Outbox, PeerRequest, SimTransport, VERSION, serve_peer,
+};
 use bytes::Bytes;
 use model::LogIndex;
 use model::pb::etcdserverpb as pb;
@@ -254,10 +256,10 @@ impl Process {
         self.parts.engine.finish_apply();
     }
 
-    /// Sets the connected members and the start of each connection, as of a version of the network.
-    pub fn set_connected(&mut self, version: u64, since: BTreeMap<u64, Nanos>) {
+    /// Sets the connections to the other members, as of a version of the network.
+    pub fn set_connected(&mut self, version: u64, links: BTreeMap<u64, Link>) {
         self.network_version = Some(version);
-        *self.transport.connected.lock() = since;
+        *self.transport.connected.lock() = links;
     }
 
     /// Returns the version of the network to which its connections belong.

@@ -193,10 +193,19 @@ pub struct SimTransport {
     pub outbox: Outbox,
     /// Requests without a response yet.
     pub pending: Mutex<PendingRequests>,
-    /// Time at which the connection to each other member was established, in true time.
-    pub connected: Mutex<BTreeMap<u64, u64>>,
+    /// The connections to the other members, by ID.
+    pub connected: Mutex<BTreeMap<u64, Link>>,
     /// True time of the process's last turn.
     pub now: AtomicU64,
+}
+
+/// The connections between a member and another one.
+#[derive(Clone, Copy)]
+pub struct Link {
+    /// True time at which this member has opened its own connection, if it could.
+    pub since: Option<u64>,
+    /// Whether the other member could open one.
+    pub is_called: bool,
 }
 
 /// Requests without a response yet, by number.
@@ -374,9 +383,20 @@ impl Peers for SimTransport {
     }
 
     fn connected_for(&self, member: MemberId) -> Option<Duration> {
-        let since = *self.connected.lock().get(&member.0)?;
+        let since = self.connected.lock().get(&member.0)?.since?;
         let now = self.now.load(Ordering::Relaxed);
         Some(Duration::from_nanos(now.saturating_sub(since)))
+    }
+
+    fn is_called_by(&self, member: MemberId) -> bool {
+        self.connected
+            .lock()
+            .get(&member.0)
+            .is_some_and(|link| link.is_called)
+    }
+
+    fn has_contact(&self, member: MemberId) -> bool {
+        self.connected.lock().contains_key(&member.0)
     }
 
     fn has_etcd_members(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Scenarios in which a result must be true. Ordinary seeds have no quota, no long lease and no mistyped URL.
+//! Scenarios in which a result must be true. Ordinary seeds have no quota, no long lease and no mistyped URL, and ignore readiness.
 
 use sim::{Failure, Scenario, run_seed};
 
@@ -27,6 +27,16 @@ fn a_mistyped_voter_does_not_stop_a_single_member() {
     play(Scenario::MistypedVoter).unwrap_or_else(|failure| panic!("{failure}"));
 }
 
+#[test]
+fn a_member_renews_leases_or_sends_its_clients_away() {
+    play(Scenario::OneWayConnections).unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+::seeded_bugs::test_detection!(
+    seeded_bugs_of_one_way_connections_are_found,
+    node::OneWayBug,
+    || { fails(Scenario::OneWayConnections) }
+);
 ::seeded_bugs::test_detection!(
     seeded_bugs_of_full_stores_are_found,
     node::FullStoreBug,
