@@ -19,6 +19,16 @@ pub async fn post(host: SocketAddr, path: &str, body: Value) -> anyhow::Result<L
     Ok(BufReader::new(stream).lines())
 }
 
+/// Returns the status code of the response to `GET path`.
+pub async fn status_of(host: SocketAddr, path: &str) -> anyhow::Result<u16> {
+    let mut stream = TcpStream::connect(host).await?;
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).await?;
+    let line = BufReader::new(stream).lines().next_line().await?;
+    let code = line.as_ref().and_then(|line| line.split(' ').nth(1));
+    Ok(code.context("no status line")?.parse()?)
+}
+
 /// Skips headers and the sizes of chunks. The responses are small, so each is one line.
 pub async fn next_response(lines: &mut Lines<BufReader<TcpStream>>) -> anyhow::Result<Value> {
     loop {

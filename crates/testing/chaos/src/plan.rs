@@ -15,6 +15,7 @@ pub enum Fault {
 
     Isolate,
     OneWay,
+    OneWayConnections,
     Partition,
     CutLeaderLink,
     CutFollowerLink,

@@ -33,6 +33,8 @@ pub struct Host {
     pub address: SocketAddr,
     pub entrances: Entrances,
     pub peer_url: String,
+    /// The port in `peer_url`.
+    pub peer_port: u16,
     pub data: PathBuf,
     pub disk: DiskFaults,
     /// Only runs with power cuts have one. The others use tmpfs, which can shrink.
@@ -125,6 +127,7 @@ impl Testbed {
             }
             if entrance.port() != member.peer_port {
                 host.peer_url = format!("{}://{entrance}", if is_secure { "https" } else { "http" });
+                host.peer_port = entrance.port();
                 ports.push(entrance.port());
             }
             hosts.push(host);
@@ -434,6 +437,7 @@ impl Host {
         Ok(Host {
             client: connect(entrances.root).await,
             peer_url: member.peer_url(),
+            peer_port: member.peer_port,
             address,
             entrances,
             data,

@@ -153,10 +153,9 @@ impl<'a> Nemesis<'a> {
                         .note(format!("  the client has given up: {error}"));
                 }
             }
-            Isolate | OneWay | Partition | CutLeaderLink | CutFollowerLink | Ring | IsolateAll
-            | CutClients | LosePackets | LoseLargePackets | Reset | RefuseConnections | LowBandwidth => {
-                self.filter(member, step).await
-            }
+            Isolate | OneWay | OneWayConnections | Partition | CutLeaderLink | CutFollowerLink | Ring
+            | IsolateAll | CutClients | LosePackets | LoseLargePackets | Reset | RefuseConnections
+            | LowBandwidth => self.filter(member, step).await,
             Delay | CorruptTraffic => self.disturb_proxy(member, step).await,
         }
     }

@@ -1,15 +1,18 @@
 //! Faults of the network.
 
 use super::Nemesis;
-use crate::history::Scope;
+use crate::history::{ActiveFault, Check, Scope};
+use crate::json;
 use crate::plan::{Fault, Step, shuffled};
+use crate::testbed::POLL;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// Rule of a firewall.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Rule {
     Drop { from: usize, to: usize },
+    BlockConnections { from: usize, to: usize },
     DropClients(usize),
     LosePercent(u32),
     LoseLarge,
@@ -33,6 +36,11 @@ fn both_ways(some: &[usize], others: &[usize]) -> Vec<Rule> {
     [one_way(some, others), one_way(others, some)].concat()
 }
 
+fn connections(from: &[usize], to: &[usize]) -> Vec<Rule> {
+    let rules = |&from| to.iter().map(move |&to| Rule::BlockConnections { from, to });
+    from.iter().flat_map(rules).collect()
+}
+
 impl Nemesis<'_> {
     /// Adds rules to the firewalls for some time.
     pub(super) async fn filter(&self, member: usize, mut step: Step) {
@@ -48,6 +56,8 @@ impl Nemesis<'_> {
             Isolate => both_ways(&[member], &others),
             OneWay if random.one_in(2) => one_way(&[member], &others),
             OneWay => one_way(&others, &[member]),
+            OneWayConnections if random.one_in(2) => connections(&[member], &others),
+            OneWayConnections => connections(&others, &[member]),
             Partition => both_ways(&all[..all.len() / 2], &all[all.len() / 2..]),
             CutLeaderLink => both_ways(&[leader], &followers[..1]),
             CutFollowerLink => both_ways(&followers[..1], &followers[1..2]),
@@ -71,7 +81,7 @@ impl Nemesis<'_> {
             _ => Scope::Cluster,
         };
         let links = rules.iter().map(|rule| match rule {
-            Rule::Drop { from, to } => format!("m{from}>m{to}"),
+            Rule::Drop { from, to } | Rule::BlockConnections { from, to } => format!("m{from}>m{to}"),
             rule => format!("{rule:?}"),
         });
         let text = format!(
@@ -87,9 +97,39 @@ impl Nemesis<'_> {
             Ring | IsolateAll | LoseLargePackets | Reset => sleep(step.duration).await,
             _ => self.expect_progress(&fault, step.duration).await,
         }
+        // etcd and Quorate 0.6 stay ready although they cannot call the leader.
+        if step.fault == OneWayConnections && testbed.options.other.is_none() {
+            self.expect_forwarded_calls(&fault, member).await;
+        }
         self.remove(&rules);
         // TCP repeats lost packets only after a while.
         testbed.wait_serving(testbed.members()).await;
+    }
+
+    /// Waits until each member answers a call that it must forward to the leader. `faulty` may fail its readiness probe instead.
+    async fn expect_forwarded_calls(&self, fault: &ActiveFault, faulty: usize) {
+        let (testbed, history) = (self.testbed, &self.testbed.history);
+        let deadline = history.now() + testbed.options.heal_time();
+        for member in testbed.members() {
+            while fault.is_alone(history.now()) && self.damaged.borrow().is_empty() {
+                let mut client = testbed.client(member);
+                let call = timeout(20 * POLL, client.lease_time_to_live(1, None)).await;
+                if matches!(call, Ok(Ok(_))) || (member == faulty && !self.claims_to_be_ready(member).await) {
+                    break;
+                }
+                if history.now() > deadline {
+                    let text = format!("m{member} keeps failing calls to the leader");
+                    return history.violation(Check::Availability, text);
+                }
+                sleep(POLL).await;
+            }
+        }
+    }
+
+    /// Returns whether a member passes its readiness probe, which is sent without TLS.
+    async fn claims_to_be_ready(&self, member: usize) -> bool {
+        let probe = json::status_of(self.testbed.hosts[member].address, "/readyz");
+        matches!(timeout(20 * POLL, probe).await, Ok(Ok(200)))
     }
 
     /// Cuts the clients off from some members until `work` is done.
@@ -115,6 +155,9 @@ impl Nemesis<'_> {
         for rule in rules {
             match *rule {
                 Rule::Drop { from, to } => network.cut(from, to),
+                Rule::BlockConnections { from, to } => {
+                    network.block_connections(from, to, self.testbed.hosts[to].peer_port)
+                }
                 Rule::DropClients(member) => network.cut_clients(member),
                 Rule::LosePercent(percent) => network.lose(percent),
                 Rule::LoseLarge => network.lose_large(1000),

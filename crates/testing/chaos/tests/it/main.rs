@@ -35,7 +35,7 @@ fn random_faults_cause_no_violation() {
     let runs = [
         format!("--seeds=4 {in_turn} --steps=5 --faults=cut-leader-link,cut-follower-link,ring,cut-clients,reset"),
         format!("--seeds=4 {in_turn} --steps=4 --faults=isolate-all,lose-large-packets,refuse-connections,low-bandwidth"),
-        format!("--seeds=9 {in_turn} --steps=4 --faults=kill,kill-all,stop,pause"),
+        format!("--seeds=9 {in_turn} --steps=5 --faults=kill,kill-all,stop,pause,one-way-connections"),
         "--seeds=6 --at-once=3 --heal-seconds=60 --steps=17 --faults=kill,isolate,one-way,slow-log,slow-store,full-disk,\
          clock-jump,move-leader,replace,compact,large-writes,paused-reader,slow-writes,flip-bit,zero-block,cut-file,read-error".to_owned(),
     ];
