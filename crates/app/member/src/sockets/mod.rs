@@ -1,5 +1,6 @@
 //! The sockets of a member, with their TLS.
 
+pub(crate) mod callers;
 pub mod listen;
 pub(crate) mod listeners;
 pub(crate) mod port;
