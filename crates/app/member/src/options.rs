@@ -43,7 +43,7 @@ pub fn start_settings(config: &Config) -> startup::Settings {
 
 pub fn node_options(
     config: &Config,
-    started: &startup::Started,
+    (started, client_urls): (&startup::Started, Vec<String>),
     peers: &Peers,
     (connector, authenticator): (Arc<dyn peer::Connector>, Arc<peer::Authenticator>),
     open_store: node::StoreOpener,
@@ -60,7 +60,7 @@ pub fn node_options(
             memory as u64,
         )),
         name: config.name.clone(),
-        client_urls: texts(&config.advertise_client),
+        client_urls,
         bootstrap: node::Bootstrap::of(started),
         force_new_cluster: started.is_forced,
         keeps_revision: config.unsafe_allow.allows(support::Unsafe::KeepRevision),

@@ -151,20 +151,21 @@ impl Running {
         let network = (connector.clone(), authenticator.clone());
         let peers = prepared.peers(config, &started, network.clone(), weak_node.clone())?;
         peers.attach_founding(started.supervisor.clone());
+        let events = process.events.clone();
+        let (clients, incoming) = process.into_ports().await?;
         let mut options = node_options(
             config,
-            &started,
+            (&started, clients.advertised_urls(config)),
             &peers,
             network,
             prepared.open_store.clone(),
             prepared.tokens.clone(),
             registry.clone(),
         );
-        options.environment = Arc::new(node::WithEvents(options.environment, process.events.clone()));
+        options.environment = Arc::new(node::WithEvents(options.environment, events));
         occupancy.adapt_log(&mut options.wal);
         options.archive = prepared.backup.as_ref().map(ContinuousBackup::log_archive);
         options.tracer = traces.as_ref().map(|traces| Arc::clone(&traces.tracer));
-        let (clients, incoming) = process.into_ports().await?;
         let node = inherited_quota::start_node(config, options)?;
         node.set_open_to_clients(false);
         peer_access::attach(&authenticator, config, &node, &started.supervisor);
@@ -267,10 +268,9 @@ impl Running {
                 "this member runs alone, although --initial-cluster lists others"
             );
         }
-        service.ready(&format!(
-            "serving clients on {}",
-            texts(&config.listen_client).join(", ")
-        ));
+        let urls = config.listen_client.iter();
+        let urls: Vec<_> = urls.map(|url| self.clients.chosen_ports.url(url)).collect();
+        service.ready(&format!("serving clients on {}", urls.join(", ")));
         if let Some(ready) = &host.ready {
             let _ = ready.send(());
         }
@@ -560,7 +560,7 @@ fn log_listeners(config: &Config, clients: &ClientListeners) {
     for (address, traffic) in
         listeners.chain(config.listen_client_http.iter().map(|address| (address, "http")))
     {
-        let address_text = clients.url(address);
+        let address_text = clients.chosen_ports.url(address);
         if address.scheme.is_tls() {
             info!(traffic, address = address_text, "serving client traffic securely");
         } else {

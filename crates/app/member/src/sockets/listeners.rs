@@ -1,5 +1,6 @@
 //! All sockets that a member listens on, with their TLS settings, and the connector to its peers.
 
+use crate::sockets::chosen_ports::ChosenPorts;
 use crate::sockets::listen::{self, bind};
 use crate::sockets::tls_sockets::{ClientTlsAcceptor, PeerConnector, PeerTlsAcceptor, accept_peers};
 use anyhow::{Context, bail};
@@ -27,22 +28,37 @@ pub struct Listeners {
 pub(crate) struct ClientListeners {
     /// Empty once the gateway serves them.
     pub(crate) sockets: Vec<Listener>,
-    /// The ports that the kernel has chosen for URLs with port 0, by their bind target.
-    chosen_ports: BTreeMap<String, u16>,
+    pub(crate) chosen_ports: ChosenPorts,
 }
 
 impl ClientListeners {
-    /// Returns the URL at which a configured one is served.
-    pub(crate) fn url(&self, address: &Address) -> String {
-        let text = address.to_string();
-        match (
-            self.chosen_ports.get(&address.bind_target()),
-            text.rsplit_once(':'),
-        ) {
-            (Some(port), Some((start, _))) => format!("{start}:{port}"),
-            _ => text,
-        }
+    /// Returns the URLs for the list of members.
+    pub(crate) fn advertised_urls(&self, config: &Config) -> Vec<String> {
+        let urls = config.advertise_client.iter();
+        urls.map(|url| self.chosen_ports.advertised(url, &config.listen_client))
+            .collect()
     }
+}
+
+/// Binds the URLs of peers or of metrics, and logs the ports that they have got.
+fn bind_all<'a>(
+    urls: &'a [Address],
+    options: listen::Options,
+    traffic: &str,
+) -> anyhow::Result<Vec<(&'a Address, gateway::Accept)>> {
+    let mut urls: Vec<_> = urls.iter().collect();
+    urls.sort_by_key(|address| is_wildcard(address));
+    let (mut sockets, mut chosen_ports) = (Vec::new(), ChosenPorts::default());
+    for address in urls {
+        let socket = bind(address, options)?;
+        chosen_ports.record(address, &socket)?;
+        info!(
+            address = chosen_ports.url(address),
+            "listening for {traffic} traffic"
+        );
+        sockets.push((address, socket));
+    }
+    Ok(sockets)
 }
 
 impl Listeners {
@@ -52,13 +68,7 @@ impl Listeners {
             reuse_port: config.reuse_port,
         };
         check_overlaps(config)?;
-        let mut peer_urls: Vec<_> = config.listen_peer.iter().collect();
-        peer_urls.sort_by_key(|address| is_wildcard(address));
-        let sockets = peer_urls
-            .into_iter()
-            .map(|address| Ok((address, bind(address, options)?)))
-            .collect::<anyhow::Result<Vec<_>>>()
-            .context("--listen-peer-urls")?;
+        let sockets = bind_all(&config.listen_peer, options, "peer").context("--listen-peer-urls")?;
         let mut addresses = BindAddresses::default();
         let protocols = match config.listen_client_http.is_empty() {
             true => AllowedProtocols::All,
@@ -70,14 +80,13 @@ impl Listeners {
         ] {
             list.iter().for_each(|address| addresses.add(address, protocols));
         }
-        let mut chosen_ports = BTreeMap::new();
+        let mut chosen_ports = ChosenPorts::default();
         let mut bound = addresses
             .bind(options, &mut chosen_ports)
             .context("--listen-client-urls")?;
-        let mut metrics_urls: Vec<_> = config.listen_metrics.iter().collect();
-        metrics_urls.sort_by_key(|address| is_wildcard(address));
-        for address in metrics_urls {
-            let socket = bind(address, options).context("--listen-metrics-urls")?;
+        let metrics =
+            bind_all(&config.listen_metrics, options, "metrics").context("--listen-metrics-urls")?;
+        for (address, socket) in metrics {
             bound.push((BindAddress::new(address, AllowedProtocols::Metrics), socket));
         }
 
@@ -209,7 +218,7 @@ impl BindAddresses {
     fn bind(
         self,
         options: listen::Options,
-        chosen_ports: &mut BTreeMap<String, u16>,
+        chosen_ports: &mut ChosenPorts,
     ) -> anyhow::Result<Vec<(BindAddress, gateway::Accept)>> {
         let mut addresses: Vec<_> = self.0.into_values().collect();
         addresses.sort_by_key(|(address, _)| is_wildcard(address));
@@ -217,9 +226,7 @@ impl BindAddresses {
             .into_iter()
             .map(|(address, bind_address)| {
                 let socket = bind(&address, options)?;
-                if let (0, gateway::Accept::Tcp(listener)) = (address.port, &socket) {
-                    chosen_ports.insert(address.bind_target(), listener.local_addr()?.port());
-                }
+                chosen_ports.record(&address, &socket)?;
                 Ok((bind_address, socket))
             })
             .collect()

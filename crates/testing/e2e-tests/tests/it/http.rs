@@ -85,20 +85,43 @@ async fn metrics_port_responds_before_the_first_quorum() {
     assert_eq!(get(port, "/readyz").await.unwrap().0, 200);
 }
 
-/// Fault: a test that lets the kernel choose the port can't find the member.
+/// Fault: a test that lets the kernel choose the ports can't find the member, or its client follows the member list to
+/// port 0.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_logs_the_port_that_it_got_for_port_0() {
+async fn a_member_reports_the_ports_that_it_got_for_port_0() {
     let mut cluster = e2e_tests::Setup::default().prepare(1);
     let member = &mut cluster.members[0];
-    member.replace_flag(
-        "listen-client-urls",
-        &["--listen-client-urls=http://127.0.0.1:0".to_owned()],
-    );
-    member.start();
-    member.wait_for_log("serving client traffic").await;
-    let log = member.log();
-    let line = log.lines().find(|line| line.contains("serving client traffic"));
-    let line: serde_json::Value = serde_json::from_str(line.unwrap()).unwrap();
-    let (_, port) = line["address"].as_str().unwrap().rsplit_once(':').unwrap();
-    assert_eq!(get(port.parse().unwrap(), "/version").await.unwrap().0, 200);
+    for kind in [
+        "listen-client",
+        "advertise-client",
+        "listen-peer",
+        "listen-metrics",
+    ] {
+        let flag = format!("{kind}-urls");
+        member.replace_flag(&flag, &[format!("--{flag}=http://127.0.0.1:0")]);
+    }
+    // The second start gets other ports.
+    for _ in 0..2 {
+        member.start();
+        member.wait_for_log("serving client traffic").await;
+        let log = member.log();
+        let address = |message: &str| {
+            let line = log.lines().find(|line| line.contains(message));
+            let line: serde_json::Value = serde_json::from_str(line.unwrap()).unwrap();
+            line["address"].as_str().unwrap().to_owned()
+        };
+        for (message, path) in [
+            ("serving client traffic", "/version"),
+            ("listening for peer traffic", "/version"),
+            ("listening for metrics traffic", "/metrics"),
+        ] {
+            let port = address(message).rsplit_once(':').unwrap().1.parse().unwrap();
+            assert_eq!(get(port, path).await.unwrap().0, 200, "{message}");
+        }
+        let url = address("serving client traffic");
+        let mut client = etcd_client::Client::connect([&url], None).await.unwrap();
+        let list = client.member_list().await.unwrap();
+        assert_eq!(list.members()[0].client_urls(), [url]);
+        member.kill();
+    }
 }
