@@ -6,41 +6,15 @@ use member::occupancy::Occupancy;
 use member::run::run_in;
 use std::path::Path;
 use storage_engines::Engines;
-use tokio::sync::oneshot;
 use tracing_subscriber::filter::LevelFilter;
 
-/// Runs the members of a temporary cluster in this process.
-pub struct Members;
+/// Runs a member of a temporary cluster in this process, on one of these engines.
+pub struct Members(pub Engines);
 
 impl dev_cluster::Host for Members {
-    fn prepare(&self, log: &Path, verbose: bool) -> Result<(), String> {
-        MembersOn(Engines::built_in()).prepare(log, verbose)
-    }
-
-    fn run_member(&self, flags: Vec<String>, stop: oneshot::Receiver<()>) -> Result<(), String> {
-        MembersOn(Engines::built_in()).run_member(flags, stop)
-    }
-}
-
-/// Like [`Members`], with the engines of this program.
-pub(crate) struct MembersOn(pub(crate) Engines);
-
-impl dev_cluster::Host for MembersOn {
-    fn prepare(&self, log: &Path, verbose: bool) -> Result<(), String> {
-        // The same setting as for a single member. Memory use may be higher if it fails.
+    fn run_member(&self, mut flags: Vec<String>, log: &Path, verbose: bool) -> Result<(), String> {
+        // The same setting as for any other member. Memory use may be higher if it fails.
         _ = rustix::thread::disable_transparent_huge_pages(true);
-        let mut outputs = vec![Output::File(log.display().to_string())];
-        outputs.extend(verbose.then_some(Output::Stderr));
-        let options = Options {
-            level: LevelFilter::INFO,
-            json: false,
-            outputs,
-            rotation: None,
-        };
-        logging::init(&options).map_err(|error| error.0)
-    }
-
-    fn run_member(&self, mut flags: Vec<String>, stop: oneshot::Receiver<()>) -> Result<(), String> {
         let engine = self.0.preferred().name();
         if engine != storage_engines::DEFAULT_NAME {
             flags.push(format!("--storage-backend={engine}"));
@@ -52,12 +26,19 @@ impl dev_cluster::Host for MembersOn {
             Err(CommandLineError::Usage(error)) => return Err(error.to_string()),
             Err(CommandLineError::Settings(error)) => return Err(error),
         };
-        let process = Occupancy::Shared {
-            members: dev_cluster::MEMBERS,
-            stop,
+        let mut outputs = vec![Output::File(log.display().to_string())];
+        outputs.extend(verbose.then_some(Output::Stderr));
+        let options = Options {
+            level: LevelFilter::INFO,
+            json: false,
+            outputs,
+            rotation: None,
         };
-        run_in(config, process)
-            .map(|_| ())
+        logging::init(&options).map_err(|error| error.0)?;
+        // `quorate dev` only ever kills its members.
+        let (_never_sent, stop) = tokio::sync::oneshot::channel();
+        run_in(config, Occupancy::Shared { stop })
+            .map(drop)
             .map_err(|error| format!("{error:#}"))
     }
 }

@@ -27,8 +27,7 @@ fn run_command(engines: Engines, watch_memory: fn()) -> ExitCode {
     };
     #[cfg(feature = "dev")]
     if args.first().is_some_and(|first| first == "dev") {
-        let members = Box::leak(Box::new(crate::dev::MembersOn(engines)));
-        return dev_cluster::run(args[1..].to_vec(), members);
+        return dev_cluster::run(args[1..].to_vec(), &crate::dev::Members(engines));
     }
     if let Err(error) = signal::exit_on_signal_as_init().and_then(|()| signal::ignore_reload_signals()) {
         eprintln!("cannot catch signals: {error}");

@@ -1,17 +1,22 @@
 //! The flags of `quorate dev`.
 
-use clap::{CommandFactory, FromArgMatches, Parser};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::path::PathBuf;
 
 /// Run a temporary three-member cluster on this machine, with an interactive prompt.
 ///
 /// The data is deleted on exit. You can also pipe in commands. If one fails, the cluster stops and
 /// returns that command's exit code.
+///
+/// The commands below are for a program that runs under quorate dev. Those that act on a member
+/// print its name. They return when they have taken effect and, if a quorum is left, it has a leader.
 #[derive(Parser, PartialEq, Eq, Debug)]
 #[command(
     name = "quorate dev",
     bin_name = "quorate dev",
     max_term_width = 100,
+    args_conflicts_with_subcommands = true,
+    disable_help_subcommand = true,
     after_help = "Examples:
   quorate dev                     # Start a cluster, then type \"help\" at the prompt
   quorate dev --sample            # Start with some keys to explore
@@ -21,8 +26,8 @@ use std::path::PathBuf;
   quorate dev --keep              # Keep the data for the next run with --keep"
 )]
 pub struct Args {
-    /// First of the three client ports [default: the first free ports from 23790]
-    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=65533))]
+    /// First of the three client ports, or 0 for free ones [default: the first free ports from 23790]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(..=65533))]
     pub port: Option<u16>,
     /// Generate background traffic: puts, gets, watches and leases
     #[arg(long)]
@@ -39,6 +44,41 @@ pub struct Args {
     /// Program to run instead of the prompt, with its arguments. The cluster stops when it exits
     #[arg(last = true, value_name = "PROGRAM")]
     pub program: Vec<String>,
+    #[command(subcommand)]
+    pub command: Option<Command>,
+}
+
+#[derive(Subcommand, PartialEq, Eq, Debug)]
+pub enum Command {
+    /// Show the members and which of them leads
+    Status,
+    /// Stop a member as a crash would
+    Kill(Target),
+    /// Make a member hang, with its connections open
+    Freeze(Target),
+    /// Let a frozen member continue
+    Resume(Target),
+    /// Start a member again, killing it first if necessary
+    Restart(Target),
+}
+
+#[derive(clap::Args, PartialEq, Eq, Debug)]
+pub struct Target {
+    /// A number from 1 to 3, a name such as m2, or "leader"
+    member: String,
+}
+
+impl Command {
+    /// Returns the name of the command, and its member or an empty string.
+    pub fn words(&self) -> (&str, &str) {
+        match self {
+            Command::Status => ("status", ""),
+            Command::Kill(target) => ("kill", &target.member),
+            Command::Freeze(target) => ("freeze", &target.member),
+            Command::Resume(target) => ("resume", &target.member),
+            Command::Restart(target) => ("restart", &target.member),
+        }
+    }
 }
 
 impl Args {
@@ -68,11 +108,21 @@ mod tests {
         assert_eq!(parse("--keep -- make test").unwrap().program, ["make", "test"]);
     }
 
+    /// Fault: a program with the name of a command is taken for that command.
+    #[test]
+    fn commands_and_programs_are_told_apart() {
+        let command = parse("freeze leader").unwrap().command.unwrap();
+        assert_eq!(command.words(), ("freeze", "leader"));
+        let args = parse("-- kill 1").unwrap();
+        assert_eq!((args.command, args.program.len()), (None, 2));
+        assert!(parse("kill").is_err() && parse("--load kill 1").is_err());
+    }
+
     #[test]
     fn the_last_port_leaves_room_for_three() {
         assert!(parse("--port 65533").is_ok());
         assert!(parse("--port 65534").is_err());
-        assert!(parse("--port 0").is_err());
+        assert!(parse("--port 0").is_ok());
         assert!(parse("stray").is_err());
     }
 }

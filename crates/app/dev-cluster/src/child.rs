@@ -1,10 +1,11 @@
-//! Child processes: commands of `quoratectl`, which this binary contains, and a user's program.
+//! Child processes: members, commands of `quoratectl`, which this binary contains, and a user's program.
 //!
 //! Each command of `quoratectl` runs in its own process, started from this program's file. It therefore has the terminal,
 //! standard input and Ctrl-C to itself, exactly as `quoratectl`: `lock` releases its lock on an interrupt, and `txn` reads
 //! its lines. A response that takes too much memory does not end the cluster. Starting a process takes a few milliseconds.
 
 use crate::output::print_error;
+use crate::{Host, control, process};
 use std::ffi::{OsStr, OsString};
 use std::io::Write;
 use std::os::unix::process::CommandExt;
@@ -13,6 +14,7 @@ use std::process::{Command, ExitCode, ExitStatus, Stdio};
 
 /// First argument after `quorate dev` in a child process. Not for users.
 const CLIENT: &str = "run-client";
+const MEMBER: &str = "run-member";
 const PROGRAM: &str = "run-program";
 
 const CLIENT_NAME: &str = "quoratectl";
@@ -22,8 +24,11 @@ const VARIABLES: &str = "ETCDCTL_";
 pub const ENDPOINTS: &str = "ETCDCTL_ENDPOINTS";
 
 /// Runs the command of a child process. Returns `None` if a user started this process.
-pub fn run(args: &[String]) -> Option<ExitCode> {
+pub fn run(args: &[String], host: &dyn Host) -> Option<ExitCode> {
     let (kind, args) = args.split_first()?;
+    if kind == MEMBER {
+        return process::run_member(args, host);
+    }
     if ![CLIENT, PROGRAM].contains(&kind.as_str()) {
         return None;
     }
@@ -57,10 +62,18 @@ pub fn client(words: &[String], endpoints: &str) -> Command {
     command
 }
 
-/// Returns a child process that runs a program with the cluster's endpoints in its environment.
-pub fn program(words: &[String], endpoints: &str) -> Command {
+/// Returns a child process that runs a member.
+pub fn member() -> Command {
+    this_program("quorate", MEMBER)
+}
+
+/// Returns a child process that runs a program with the cluster's endpoints and control socket in its environment.
+pub fn program(words: &[String], endpoints: &str, socket: &str) -> Command {
     let mut command = this_program("quorate", PROGRAM);
-    command.args(words).env(ENDPOINTS, endpoints);
+    command
+        .args(words)
+        .env(ENDPOINTS, endpoints)
+        .env(control::SOCKET, socket);
     command
 }
 

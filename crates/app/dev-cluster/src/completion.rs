@@ -1,6 +1,8 @@
 //! Completion from the grammar of `quoratectl` and the commands of the prompt.
 
+use crate::action::Action;
 use crate::line::Typed;
+use crate::process::Phase;
 use crate::session::{COMMANDS, CTL_NAMES};
 use clap::{Arg, Command};
 
@@ -16,8 +18,8 @@ pub enum Candidates {
 /// Commands whose first arguments are keys, and how many of them.
 const KEY_ARGUMENTS: &[(&str, usize)] = &[("get", 2), ("put", 1), ("del", 2), ("watch", 2)];
 
-/// Returns the candidates. `members` returns the names of the members that run, or of those that do not.
-pub fn candidates(grammar: &Command, members: impl Fn(bool) -> Vec<String>, typed: &Typed) -> Candidates {
+/// Returns the candidates. `members` has the name of each member, and the phase of its process.
+pub fn candidates(grammar: &Command, members: &[(&str, Option<Phase>)], typed: &Typed) -> Candidates {
     let found = find(grammar, members, typed);
     match found {
         Candidates::Keys => Candidates::Keys,
@@ -28,7 +30,7 @@ pub fn candidates(grammar: &Command, members: impl Fn(bool) -> Vec<String>, type
     }
 }
 
-fn find(grammar: &Command, members: impl Fn(bool) -> Vec<String>, typed: &Typed) -> Candidates {
+fn find(grammar: &Command, members: &[(&str, Option<Phase>)], typed: &Typed) -> Candidates {
     let mut words = typed.before.as_slice();
     if words
         .first()
@@ -49,11 +51,7 @@ fn find(grammar: &Command, members: impl Fn(bool) -> Vec<String>, typed: &Typed)
         return Candidates::Words(builtin().chain(all).collect());
     };
     match (first.as_str(), rest) {
-        ("restart", []) => return Candidates::Words(members(false)),
-        ("kill", []) => {
-            let leader = std::iter::once("leader".to_owned());
-            return Candidates::Words(members(true).into_iter().chain(leader).collect());
-        }
+        (name, []) if let Some(action) = Action::named(name) => return targets(action, members),
         ("load", []) => return list(&["on", "off"]),
         ("help", []) => return Candidates::Words(names(grammar)),
         (name, _) if builtin().any(|builtin| builtin == name) => return list(&[]),
@@ -100,6 +98,19 @@ fn find(grammar: &Command, members: impl Fn(bool) -> Vec<String>, typed: &Typed)
     }
 }
 
+/// Returns the members that an action applies to.
+fn targets(action: Action, members: &[(&str, Option<Phase>)]) -> Candidates {
+    let applies = |phase: &Option<Phase>| match action {
+        Action::Kill => matches!(phase, Some(Phase::Running | Phase::Frozen)),
+        Action::Freeze => *phase == Some(Phase::Running),
+        Action::Resume => *phase == Some(Phase::Frozen),
+        Action::Restart => true,
+    };
+    let leader = [("leader", Some(Phase::Running))];
+    let found = members.iter().chain(&leader).filter(|(_, phase)| applies(phase));
+    Candidates::Words(found.map(|(name, _)| (*name).to_owned()).collect())
+}
+
 fn find_flag<'c>(command: &'c Command, word: &str) -> Option<&'c Arg> {
     command.get_arguments().find(|arg| {
         let is_long = || {
@@ -122,8 +133,12 @@ mod tests {
     use super::*;
 
     fn complete(line: &str) -> String {
-        let members = |running| vec![if running { "m1" } else { "m2" }.to_owned()];
-        match candidates(&ctl::command_line(), members, &Typed::new(line).unwrap()) {
+        let members = [
+            ("m1", Some(Phase::Running)),
+            ("m2", None),
+            ("m3", Some(Phase::Frozen)),
+        ];
+        match candidates(&ctl::command_line(), &members, &Typed::new(line).unwrap()) {
             Candidates::Keys => "KEYS".to_owned(),
             Candidates::Words(words) => words.join(" "),
         }
@@ -132,11 +147,13 @@ mod tests {
     #[test]
     fn commands_and_their_subcommands_are_offered() {
         assert_eq!(complete("pu"), "put");
-        assert_eq!(complete("res"), "restart");
+        assert_eq!(complete("res"), "resume restart");
         assert_eq!(complete("member l"), "list");
         assert_eq!(complete("etcdctl endpoint h"), "health hashkv");
-        assert_eq!(complete("kill "), "m1 leader");
-        assert_eq!(complete("restart "), "m2");
+        assert_eq!(complete("kill "), "m1 m3 leader");
+        assert_eq!(complete("freeze "), "m1 leader");
+        assert_eq!(complete("resume "), "m3");
+        assert_eq!(complete("restart "), "m1 m2 m3 leader");
         assert_eq!(complete("load o"), "on off");
         assert_eq!(complete("help wat"), "watch");
     }

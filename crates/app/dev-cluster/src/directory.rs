@@ -77,6 +77,11 @@ impl Directory {
         &self.path
     }
 
+    /// Returns the file to which all members log.
+    pub fn log(&self) -> PathBuf {
+        self.path.join("log")
+    }
+
     /// Returns whether the data is kept.
     pub fn is_kept(&self) -> bool {
         self.is_kept

@@ -1,18 +1,22 @@
-//! `quorate dev`: a throwaway cluster of three members in one process, with a prompt.
+//! `quorate dev`: a throwaway cluster of three members, with a prompt.
 //!
-//! Members run as in production. The server passes them in as a [`Host`], because it depends on this crate. Commands of
-//! `quoratectl` run in child processes.
+//! Members run as in production. The server passes them in as a [`Host`], because it depends on this crate. They
+//! run in child processes, as do the commands of `quoratectl`.
 
+mod action;
 mod addresses;
 mod args;
 mod child;
 mod cluster;
 mod completion;
+mod control;
 mod directory;
 mod host;
 mod line;
 mod load;
+mod member;
 mod output;
+mod process;
 mod prompt;
 mod sample;
 mod script;
@@ -32,15 +36,9 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-/// Number of members in the cluster.
-pub const MEMBERS: usize = addresses::MEMBERS as usize;
-
-/// Log file in the cluster's directory.
-const LOG_FILE: &str = "log";
-
 /// Runs the command with the arguments after `quorate dev`.
-pub fn run(args: Vec<String>, host: &'static dyn Host) -> ExitCode {
-    if let Some(code) = child::run(&args) {
+pub fn run(args: Vec<String>, host: &dyn Host) -> ExitCode {
+    if let Some(code) = child::run(&args, host) {
         return code;
     }
     let args = match Args::parse_from(args) {
@@ -50,7 +48,11 @@ pub fn run(args: Vec<String>, host: &'static dyn Host) -> ExitCode {
             return ExitCode::from(error.exit_code() as u8);
         }
     };
-    match start_and_serve(args, host) {
+    let ended = match args.command.as_ref().map(args::Command::words) {
+        Some((command, member)) => control::send(command, member).map(|()| 0),
+        None => start_and_serve(args),
+    };
+    match ended {
         Ok(code) => ExitCode::from(code),
         Err(error) => {
             print_error!("Error: {error}");
@@ -59,9 +61,9 @@ pub fn run(args: Vec<String>, host: &'static dyn Host) -> ExitCode {
     }
 }
 
-fn start_and_serve(args: Args, host: &'static dyn Host) -> Result<u8, String> {
+fn start_and_serve(args: Args) -> Result<u8, String> {
     let is_prompt = args.program.is_empty() && std::io::stdin().is_terminal();
-    let ports = Ports::reserve(args.port)?;
+    let ports = Ports::reserve(args.port.filter(|port| *port != 0))?;
     for path in directory::remove_abandoned() {
         print_error!("Deleted {}, which a killed run had left behind.", path.display());
     }
@@ -78,7 +80,7 @@ fn start_and_serve(args: Args, host: &'static dyn Host) -> Result<u8, String> {
         .map_err(|error| format!("cannot start threads: {error}"))?;
     // From here on, signals are handled: the directory must not outlive the process.
     let shutdown = Shutdown::watch(&runtime, directory)?;
-    let served = serve(&args, host, &runtime, &ports, &shutdown, is_prompt);
+    let served = serve(&args, &runtime, &ports, &shutdown, is_prompt);
     shutdown.end();
     if let Some(path) = &args.keep {
         let value = path
@@ -92,7 +94,6 @@ fn start_and_serve(args: Args, host: &'static dyn Host) -> Result<u8, String> {
 
 fn serve(
     args: &Args,
-    host: &'static dyn Host,
     runtime: &tokio::runtime::Runtime,
     ports: &Ports,
     shutdown: &Shutdown,
@@ -100,12 +101,10 @@ fn serve(
 ) -> Result<u8, String> {
     let directory = shutdown.directory();
     let network = Network::of(directory.path())?;
-    let log = directory.path().join(LOG_FILE);
-    host.prepare(&log, args.verbose)?;
-    let cluster = Arc::new(runtime.block_on(Cluster::new(host, directory, ports, network))?);
+    let cluster = Arc::new(runtime.block_on(Cluster::new(directory, ports, network, args.verbose))?);
     shutdown.set_cluster(&cluster);
     runtime.block_on(cluster.start())?;
-    let mut session = Session::new(runtime, cluster, log);
+    let mut session = Session::new(runtime, cluster, directory.log());
     let sample = args.sample.then(|| session.write_sample()).transpose()?;
     if args.load {
         session.start_load()?;

@@ -95,7 +95,9 @@ impl Completer for PromptHelper {
         let Some(typed) = Typed::new(&line[..cursor]) else {
             return Ok((cursor, Vec::new()));
         };
-        let words = match candidates(&self.grammar, |running| self.cluster.names_of(running), &typed) {
+        let members = self.cluster.members().iter();
+        let members: Vec<_> = members.map(|member| (&*member.name, member.phase())).collect();
+        let words = match candidates(&self.grammar, &members, &typed) {
             Candidates::Words(words) => words,
             // Without a leader, or after the timeout, there are no candidates.
             Candidates::Keys => self

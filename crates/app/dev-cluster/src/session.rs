@@ -1,7 +1,9 @@
 //! Execution of commands: built-in ones here, the others by `quoratectl`.
 
+use crate::action::{self, Action};
 use crate::child;
-use crate::cluster::{Cluster, State};
+use crate::cluster::Cluster;
+use crate::control;
 use crate::directory::Directory;
 use crate::line;
 use crate::load::{self, Load};
@@ -13,9 +15,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::runtime::{Handle, Runtime};
-use tokio::time::Instant;
 
 /// A built-in command of the prompt.
 pub struct Builtin {
@@ -29,7 +29,17 @@ pub struct Builtin {
 pub const COMMANDS: &[Builtin] = &[
     builtin("status", "status", "Show the members and which of them leads"),
     builtin("kill", "kill N|leader", "Stop a member as a crash would"),
-    builtin("restart", "restart N", "Start it again"),
+    builtin(
+        "freeze",
+        "freeze N|leader",
+        "Make a member hang, with its connections open",
+    ),
+    builtin("resume", "resume N", "Let a frozen member continue"),
+    builtin(
+        "restart",
+        "restart N|leader",
+        "Start a member again, killing it first if necessary",
+    ),
     builtin("load", "load [on|off]", "Show, start or stop generated traffic"),
     builtin("sample", "sample", "Write sample data below sample/"),
     builtin("logs", "logs [LINES]", "Show the end of the members' log"),
@@ -48,8 +58,6 @@ const fn builtin(name: &'static str, usage: &'static str, about: &'static str) -
 /// Names of the client that can begin a line, as in a shell.
 pub const CTL_NAMES: &[&str] = &["quoratectl", "etcdctl"];
 
-/// Time in which a new leader is expected: several election timeouts.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of lines that `logs` shows, and the largest part of the file that it reads for them.
 const LOG_LINES: usize = 20;
 const LOG_BYTES: u64 = 1 << 20;
@@ -105,7 +113,7 @@ impl<'r> Session<'r> {
             true => "kept",
             false => "deleted at the end",
         };
-        let members = self.cluster.names().len();
+        let members = self.cluster.members().len();
         let (path, program) = (std::env::var_os("PATH"), std::env::current_exe().ok());
         print_line!("{members} members are running. From other terminals:\n");
         print_line!("  export {}={}", child::ENDPOINTS, self.cluster.endpoints());
@@ -158,8 +166,7 @@ impl<'r> Session<'r> {
                 return self.run_client(&words, input);
             }
             ["status"] => self.status(),
-            ["kill", member] => self.kill(member),
-            ["restart", member] => self.restart(member),
+            [name, member] if let Some(action) = Action::named(name) => self.act(action, member),
             ["load"] => {
                 match &self.load {
                     Some(load) => print_line!("{load}"),
@@ -186,9 +193,11 @@ impl<'r> Session<'r> {
         }
     }
 
-    /// Runs a program with the cluster's endpoints in its environment. Returns its exit code.
+    /// Runs a program that can use and control the cluster. Returns its exit code.
     pub fn run_program(&self, program: &[String]) -> Result<u8, String> {
-        let status = child::program(program, &self.cluster.endpoints()).status();
+        let socket = self.runtime.block_on(async { control::serve(self.cluster()) });
+        let socket = socket.map_err(|error| format!("cannot listen for the program's commands: {error}"))?;
+        let status = child::program(program, &self.cluster.endpoints(), &socket).status();
         status
             .map(exit_code)
             .map_err(|error| format!("cannot start a process: {error}"))
@@ -228,51 +237,14 @@ impl<'r> Session<'r> {
     }
 
     fn status(&self) -> Result<(), String> {
-        print_line!("{:<8} {:<24} STATE", "MEMBER", "ENDPOINT");
-        let states = self.wait(async { Ok(self.cluster.states().await) })?;
-        for (name, (state, endpoint)) in self.cluster.names().zip(states) {
-            print_line!("{name:<8} {endpoint:<24} {state}");
-        }
+        let table = self.wait(async { Ok(action::status(&self.cluster).await) })?;
+        print_line!("{table}");
         Ok(())
     }
 
-    fn kill(&self, member: &str) -> Result<(), String> {
-        let number = self.number(member)?;
-        let name = self.name(number);
-        self.wait(async {
-            let leader = self.cluster.leader(Duration::ZERO).await;
-            let begin = Instant::now();
-            if !self.cluster.kill(number).await? {
-                return Err(format!("{name} is not running"));
-            }
-            let (running, all) = (self.cluster.running(), self.cluster.names().len());
-            if running * 2 <= all {
-                print_line!("{name} is stopped. {running} of {all} members are left, which is not a quorum:");
-                print_line!("requests fail until you restart one.");
-                return Ok(());
-            }
-            if leader != Some(name) {
-                print_line!("{name} is stopped. It was a follower.");
-                return Ok(());
-            }
-            print_line!("{name} is stopped. It was the leader.");
-            match self.cluster.leader(LEADER_TIMEOUT).await {
-                Some(leader) => print_line!("{leader} leads after {:.1} s.", begin.elapsed().as_secs_f64()),
-                None => print_line!("No new leader after {} s; see logs.", LEADER_TIMEOUT.as_secs()),
-            }
-            Ok(())
-        })
-    }
-
-    fn restart(&self, member: &str) -> Result<(), String> {
-        let number = self.number(member)?;
-        let begin = Instant::now();
-        self.wait(self.cluster.restart(number))?;
-        print_line!(
-            "{} is running after {:.1} s.",
-            self.name(number),
-            begin.elapsed().as_secs_f64()
-        );
+    fn act(&self, action: Action, member: &str) -> Result<(), String> {
+        let report = self.wait(action.run(&self.cluster, member))?;
+        print_line!("{}", report.text);
         Ok(())
     }
 
@@ -320,39 +292,6 @@ impl<'r> Session<'r> {
         }
         print_line!("(all of it: {})", self.log.display());
         Ok(())
-    }
-
-    /// Returns the number of a member, which the user gives as a number, a name or `leader`.
-    fn number(&self, member: &str) -> Result<usize, String> {
-        let named = match member {
-            "leader" => {
-                let leader = self.wait(async { Ok(self.cluster.leader(LEADER_TIMEOUT).await) })?;
-                leader.ok_or("no member leads")?
-            }
-            name => name,
-        };
-        let found = self.cluster.names().position(|name| name == named);
-        let number = found.map(|index| index + 1).or_else(|| member.parse().ok());
-        let all = self.cluster.names().len();
-        number
-            .filter(|number| (1..=all).contains(number))
-            .ok_or_else(|| format!("there is no member {member:?}; the members are 1 to {all}"))
-    }
-
-    fn name(&self, number: usize) -> &str {
-        self.cluster.names().nth(number - 1).unwrap_or_default()
-    }
-}
-
-impl std::fmt::Display for State {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            State::Leader => f.write_str("leader"),
-            State::Follower => f.write_str("follower"),
-            State::Leaderless => f.write_str("running, without a leader"),
-            State::Stopped => f.write_str("stopped"),
-            State::Failed(reason) => write!(f, "ended: {reason}"),
-        }
     }
 }
 

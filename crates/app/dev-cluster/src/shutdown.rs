@@ -102,7 +102,7 @@ impl Shared {
             return;
         }
         if let Some(cluster) = self.cluster.get() {
-            cluster.stop().await;
+            cluster.stop();
         }
         if let Err(error) = self.directory.end() {
             print_error!("Cannot delete {}: {error}", self.directory.path().display());

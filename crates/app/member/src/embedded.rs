@@ -71,10 +71,9 @@ impl Member {
         let (stop_sender, stop) = oneshot::channel();
         let (ready_sender, ready) = channel();
         let host = Host {
-            process: Occupancy::Shared { members: 1, stop },
+            process: Occupancy::Shared { stop },
             open_store,
             ready: Some(ready_sender),
-            stops_abruptly: false,
             exits: false,
             events: Default::default(),
         };

@@ -32,14 +32,13 @@ pub fn run_until_exit(config: Config) -> anyhow::Result<()> {
     run_in_process(config, Occupancy::Alone, true).map(drop)
 }
 
-/// Like [`run`], in a process that may contain further members.
+/// Like [`run`], for a program that is in charge of the member.
 pub fn run_in(config: Config, process: Occupancy) -> anyhow::Result<Option<i32>> {
     run_in_process(config, process, false)
 }
 
 fn run_in_process(config: Config, process: Occupancy, exits: bool) -> anyhow::Result<Option<i32>> {
     let host = Host {
-        stops_abruptly: process.is_shared(),
         process,
         open_store: None,
         ready: None,
@@ -131,7 +130,7 @@ async fn start(
 ) -> anyhow::Result<Option<Running>> {
     data_dir::prepare(config)?;
     crate::data::log_disk::make_room(config);
-    let fd_budget = FdBudget::allocate(host.process.members())?;
+    let fd_budget = FdBudget::allocate()?;
     let open_store = match &host.open_store {
         Some(opener) => opener.clone(),
         None => {

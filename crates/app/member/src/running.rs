@@ -242,7 +242,7 @@ impl Running {
         let mut unsupported = pin!(unsupported(config, &node, &peers, &bootstrap, &*connector));
         // A liveness probe must succeed while the member waits for a quorum, or it would be restarted again and again.
         if !config.listen_metrics.is_empty() {
-            self.start_gateway(config, host.stops_abruptly);
+            self.start_gateway(config);
         }
         // Until the member is part of the cluster, it cannot serve clients, and signals keep their default action.
         tokio::select! {
@@ -251,10 +251,10 @@ impl Running {
             error = &mut unsupported => return Err(error),
             error = outdated::prevent_quorum(&node, &peers) => return Err(error),
             () = host.process.stopped_early() => return Ok(None),
-            ready = self.become_ready(config, host.stops_abruptly) => ready?,
+            ready = self.become_ready(config) => ready?,
         }
         let stop = host.process.stop_request().context("cannot catch signals")?;
-        self.open(config, host.stops_abruptly);
+        self.open(config);
         if config.replica && !node.is_learner() {
             warn!(
                 "this member votes, but has --replica; remove that, or it does not vote again after a loss of its data"
@@ -289,7 +289,7 @@ impl Running {
         }
     }
 
-    async fn become_ready(&mut self, config: &Config, stops_abruptly: bool) -> anyhow::Result<()> {
+    async fn become_ready(&mut self, config: &Config) -> anyhow::Result<()> {
         let node = &self.node.clone();
         self.started.supervisor.cleared().await;
         if let Some(backup) = &self.prepared.backup {
@@ -303,10 +303,10 @@ impl Running {
         tokio::select! {
             biased;
             () = node.ready() => {}
-            never = self.serve_operators(config, stops_abruptly) => match never {},
+            never = self.serve_operators(config) => match never {},
             () = node.stranded() => {
                 warn!("this replica finds no leader; it serves only requests that need no quorum, such as `site promote`");
-                self.open(config, stops_abruptly);
+                self.open(config);
                 node.ready().await;
             }
         }
@@ -327,7 +327,7 @@ impl Running {
     }
 
     /// Serves the status and snapshots if this member has data and finds no leader.
-    async fn serve_operators(&mut self, config: &Config, stops_abruptly: bool) -> Infallible {
+    async fn serve_operators(&mut self, config: &Config) -> Infallible {
         let node = self.node.clone();
         let is_stranded = || {
             let status = node.status(&node.root()).unwrap_or_default();
@@ -341,7 +341,7 @@ impl Running {
                 continue;
             }
             if self.gateway.is_none() {
-                self.start_gateway(config, stops_abruptly);
+                self.start_gateway(config);
             }
             // From then on, the gateway sends away the clients that have other members.
             tokio::time::sleep(config.leader_loss_timeout.unwrap_or_default()).await;
@@ -355,25 +355,22 @@ impl Running {
     }
 
     /// Begins to accept clients.
-    fn open(&mut self, config: &Config, stops_abruptly: bool) {
+    fn open(&mut self, config: &Config) {
         self.node.set_open_to_clients(true);
         self.is_open.send_replace(true);
         self.accepts.send_replace(true);
         if self.gateway.is_none() {
-            self.start_gateway(config, stops_abruptly);
+            self.start_gateway(config);
         }
     }
 
     /// Serves metrics and health checks, and clients as soon as `is_open` is true.
-    fn start_gateway(&mut self, config: &Config, stops_abruptly: bool) {
+    fn start_gateway(&mut self, config: &Config) {
         let mut options = gateway_options(config);
         options.console = std::mem::take(&mut self.prepared.console);
         options.console.exchange = Some(self.status.clone());
         options.tracer = self.traces.as_ref().map(|traces| Arc::clone(&traces.tracer));
         options.limit_connections(self.prepared.fd_budget.clients);
-        if stops_abruptly {
-            options.drain_timeout = Duration::ZERO;
-        }
         let clients = self.clients.sockets.drain(..).map(|listener| {
             listener
                 .with_clients_after(self.is_open.subscribe())
@@ -408,7 +405,7 @@ impl Running {
         }
         // A member that has yielded to another history must not acknowledge the requests that are still under way.
         let has_yielded = ended.as_ref().is_err_and(|error| error.is::<startup::Error>());
-        let is_graceful = *self.is_open.borrow() && !host.stops_abruptly && !has_yielded;
+        let is_graceful = *self.is_open.borrow() && !has_yielded;
         if has_yielded {
             self.node.halt().await;
         }

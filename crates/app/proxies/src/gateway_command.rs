@@ -134,7 +134,7 @@ fn parse(args: impl IntoIterator<Item = String>) -> Result<Option<Options>, Stri
 
 async fn serve(options: Options) -> Result<(), String> {
     // Raises the limit of open files, as Go's runtime does for etcd. The gateway also works with a low one.
-    let _ = member::fd_budget::FdBudget::allocate(1);
+    let _ = member::fd_budget::FdBudget::allocate();
     let endpoints = endpoints(&options).await?;
     reject_own_address(&options.listen, &endpoints).await?;
     let listener = member::listen::bind_host_port(&options.listen)

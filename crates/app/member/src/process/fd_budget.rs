@@ -24,9 +24,8 @@ pub struct FdBudget {
 }
 
 impl FdBudget {
-    /// Raises the soft limit to the hard limit and returns the budget of one of `members` members in this process.
-    /// Fails if the limit is too low.
-    pub fn allocate(members: usize) -> anyhow::Result<FdBudget> {
+    /// Raises the soft limit to the hard limit and returns the budget. Fails if the limit is too low.
+    pub fn allocate() -> anyhow::Result<FdBudget> {
         let limit = getrlimit(Resource::Nofile);
         let raised = Rlimit {
             current: limit.maximum,
@@ -37,13 +36,11 @@ impl FdBudget {
             Err(_) => limit.current,
         };
         // `None` means unlimited.
-        let limit =
-            current.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX)) / members;
+        let limit = current.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
         ensure!(
             limit >= MEMBER_MIN,
-            "the limit of open files is too low: {limit} per member; raise it to at least {} (ulimit -n, or \
-             LimitNOFILE in a systemd unit)",
-            MEMBER_MIN * members
+            "the limit of open files is too low: {limit}; raise it to at least {MEMBER_MIN} (ulimit -n, or \
+             LimitNOFILE in a systemd unit)"
         );
         Ok(FdBudget::of(limit))
     }

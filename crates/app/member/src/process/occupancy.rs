@@ -1,41 +1,30 @@
-//! Differences between a member that runs alone in its process and one of several members.
+//! Differences between a member that runs alone in its process and one that another program runs.
 
 use crate::process::signal::Signals;
 use std::io;
 use tokio::sync::oneshot;
 
-/// Describes whether other members run in the same process, and how this one is stopped.
+/// Describes who is in charge of a member, and how it is stopped.
 pub enum Occupancy {
     /// The process runs one member. SIGINT and SIGTERM stop it.
     Alone,
-    /// The process runs several members, as `quorate dev` does.
+    /// Another program is in charge of the member: one that embeds it, or `quorate dev`.
     Shared {
-        /// Their number. They share the process's file descriptors.
-        members: usize,
-        /// Stops this member. Unlike a signal it neither drains connections nor transfers leadership, so that the other
-        /// members notice the loss as they would notice a crash.
+        /// Stops this member.
         stop: oneshot::Receiver<()>,
     },
 }
 
-/// Length of the raft log's segments where members share a process: a throwaway cluster should not take 500 MB of disk.
+/// Length of the raft log's segments in a member of another program: a throwaway cluster should not take 500 MB of disk.
 const SHARED_SEGMENT_BYTES: u64 = 8_000_000;
 
 impl Occupancy {
-    /// Members in the process.
-    pub fn members(&self) -> usize {
-        match self {
-            Occupancy::Alone => 1,
-            Occupancy::Shared { members, .. } => (*members).max(1),
-        }
-    }
-
-    /// Returns whether other members run in the process.
+    /// Returns whether another program is in charge of the member.
     pub fn is_shared(&self) -> bool {
         matches!(self, Occupancy::Shared { .. })
     }
 
-    /// Keeps the raft log small where members share a process.
+    /// Keeps the raft log small in a member of another program.
     pub fn adapt_log(&self, options: &mut wal::Options) {
         if self.is_shared() {
             options.segment_bytes = SHARED_SEGMENT_BYTES;
@@ -47,7 +36,7 @@ impl Occupancy {
         match self {
             Occupancy::Alone => std::future::pending().await,
             // A dropped sender also means stop.
-            Occupancy::Shared { stop, .. } => _ = stop.await,
+            Occupancy::Shared { stop } => _ = stop.await,
         }
     }
 
@@ -69,7 +58,7 @@ impl Occupancy {
     pub fn watch(self) -> io::Result<Stop> {
         Ok(match self {
             Occupancy::Alone => Stop::Signal(Signals::catch()?),
-            Occupancy::Shared { stop, .. } => Stop::Message(stop),
+            Occupancy::Shared { stop } => Stop::Message(stop),
         })
     }
 }

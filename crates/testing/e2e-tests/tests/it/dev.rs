@@ -12,6 +12,8 @@ fn dev(files: &Path, args: &[&str]) -> Command {
         .arg("dev")
         .args(args)
         .env("TMPDIR", files)
+        .env("QUORATE", e2e_tests::server_binary())
+        .env("CTL", e2e_tests::binary("QUORATECTL_BIN", "quoratectl"))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
@@ -137,11 +139,12 @@ fn kept_data_survives_until_next_run() {
     assert_eq!((code, output.as_str()), (Some(0), "a\n1\n"), "{errors}");
 }
 
-/// Starts a run that waits in a program. The program has created the file `started` with the endpoints of the cluster.
+/// Starts a run that waits in a program. The program has frozen a member, and has created the file `started` with the
+/// endpoints of the cluster.
 async fn waiting(files: &Path) -> Child {
     let started = files.join("started");
     let program = format!(
-        "echo $ETCDCTL_ENDPOINTS > {0}.new; mv {0}.new {0}; exec sleep 60",
+        "\"$QUORATE\" dev freeze 2 || exit; echo $ETCDCTL_ENDPOINTS > {0}.new; mv {0}.new {0}; exec sleep 60",
         started.display()
     );
     let log = tempfile::NamedTempFile::new().expect("a file for the output");
@@ -189,6 +192,146 @@ async fn next_run_deletes_files_of_killed_run() {
     assert_eq!(code, Some(0), "{errors}");
     assert!(errors.contains("Deleted "), "{errors}");
     assert_eq!(entries(files.path()), ["started"]);
+}
+
+/// Returns the state letters of the processes that have their data in `files`, such as `T` for a frozen one.
+fn member_processes(files: &Path) -> Vec<char> {
+    let flag = format!("--data-dir={}/", files.display());
+    let state = |process: String| {
+        let read = |file| std::fs::read_to_string(format!("/proc/{process}/{file}")).ok();
+        read("cmdline").filter(|line| line.contains(&flag))?;
+        read("stat")?.rsplit_once(") ")?.1.chars().next()
+    };
+    entries(Path::new("/proc"))
+        .into_iter()
+        .filter_map(state)
+        .collect()
+}
+
+/// Fault: a frozen member keeps its ports and its memory forever, because it cannot handle a signal.
+#[tokio::test]
+async fn frozen_members_end_with_the_run() {
+    use rustix::process::{Pid, Signal, kill_process};
+    for signal in [Signal::TERM, Signal::KILL] {
+        let files = tempfile::tempdir().unwrap();
+        let mut run = waiting(files.path()).await;
+        let states = member_processes(files.path());
+        let frozen = states.iter().filter(|state| **state == 'T').count();
+        assert_eq!((states.len(), frozen), (3, 1), "{states:?}");
+        kill_process(Pid::from_child(&run), signal).unwrap();
+        run.wait().unwrap();
+        e2e_tests::eventually(Duration::from_secs(60), async || {
+            match &member_processes(files.path())[..] {
+                [] => Ok(()),
+                left => Err(std::io::Error::other(format!("{left:?} after {signal:?}")).into()),
+            }
+        })
+        .await;
+    }
+}
+
+#[test]
+fn script_continues_while_the_leader_is_frozen() {
+    let files = tempfile::tempdir().unwrap();
+    let lines = "put a 1\nfreeze leader\nput a 2\nget a --print-value-only\nstatus\n";
+    let (code, output, errors) = script(files.path(), &[], lines);
+    assert_eq!(code, Some(0), "{output}{errors}");
+    let (_, after) = output
+        .split_once("is frozen. It was the leader.\n")
+        .expect(&output);
+    assert!(after.contains("OK\n2\n"), "{output}");
+    let count = |state| after.lines().filter(|line| line.ends_with(state)).count();
+    assert_eq!([" frozen", " leader", " follower"].map(count), [1; 3], "{output}");
+    assert_eq!(member_processes(files.path()), []);
+}
+
+/// Runs a shell script under `quorate dev`. Returns its standard output and standard error.
+fn program(args: &[&str], text: &str) -> (String, String) {
+    let files = tempfile::tempdir().unwrap();
+    let text = format!("dev() {{ \"$QUORATE\" dev \"$@\"; }}\n{text}");
+    let (code, output, errors) = script(files.path(), &[args, &["--", "sh", "-ec", &text]].concat(), "");
+    assert_eq!(code, Some(0), "{output}{errors}");
+    (output, errors)
+}
+
+/// Fault: a command returns before its effect, so that the next line of a test sees the old state.
+#[test]
+fn a_program_kills_freezes_and_restarts_members() {
+    let text = r#"
+        field() { dev status | awk -v name=$1 -v field=$2 '$1 == name { print $field }'; }
+        at() { url=$(field $1 2); shift; ETCDCTL_ENDPOINTS=$url "$CTL" "$@"; }
+        old=$(dev freeze leader); field $old 3
+        at $old get a --consistency s --command-timeout 300ms --dial-timeout 300ms || echo silent
+        "$CTL" put a 1
+        dev resume $old >/dev/null; dev status | grep -c 'leader$'
+        at $old get a --print-value-only
+        old=$(dev kill leader); field $old 3
+        "$CTL" put a 2
+        dev restart $old >/dev/null; at $old get a --print-value-only
+        dev freeze 1; dev restart m1; dev restart 2
+        dev kill 1; dev kill 2; dev freeze 3; dev kill 3; dev restart 3; dev restart 1
+        at m3 get a --print-value-only
+    "#;
+    let (output, errors) = program(&[], text);
+    let expected = "frozen silent OK 1 1 stopped OK 2 m1 m1 m2 m1 m2 m3 m3 m3 m1 2";
+    assert_eq!(output.trim().replace('\n', " "), expected, "{errors}");
+}
+
+#[test]
+fn commands_that_cannot_work_say_why() {
+    let text = r#"
+        fails() { if "$@" 2>&1; then exit 1; fi; }
+        dev kill 1 >/dev/null; dev freeze 2 >/dev/null
+        fails dev kill 1; fails dev resume 1; fails dev freeze 2; fails dev resume 3; fails dev kill 0
+        fails env -u QUORATE_DEV_SOCKET "$QUORATE" dev kill 3
+        fails env QUORATE_DEV_SOCKET=$QUORATE_DEV_SOCKET-ended "$QUORATE" dev kill 3
+    "#;
+    let (output, errors) = program(&[], text);
+    let reasons = [
+        "m1 is not running",
+        "m1 is not running",
+        "m2 is frozen already",
+        "m3 is not frozen",
+        "there is no member \"0\"",
+        "quorate dev -- PROGRAM",
+        "may have stopped",
+    ];
+    assert_eq!(output.lines().count(), reasons.len(), "{output}");
+    for (line, reason) in output.lines().zip(reasons) {
+        assert!(line.contains(reason), "{output}");
+    }
+    assert!(errors.contains("not a quorum"), "{errors}");
+}
+
+/// Fault: only the command checks the user, so that another client of the socket gets through.
+#[prerequisites::needs(namespaces, "python3")]
+#[test]
+fn other_users_cannot_control_the_cluster() {
+    let text = r#"
+        kill_as() { python3 -c '
+import os, socket, sys
+os.setuid(int(sys.argv[1]))
+stream = socket.socket(socket.AF_UNIX)
+stream.connect("\0" + os.environ["QUORATE_DEV_SOCKET"])
+try:
+    stream.sendall(b"kill\0m1")
+    stream.shutdown(socket.SHUT_WR)
+    stream.recv(1)
+except ConnectionError:
+    pass' $1; dev status | grep -c stopped || true; }
+        kill_as 65534; kill_as $(id -u)
+    "#;
+    let (output, errors) = program(&[], text);
+    assert_eq!(output, "0\n1\n", "{errors}");
+}
+
+#[test]
+fn port_0_chooses_ports_that_the_member_list_names() {
+    let (output, _) = program(&["--port", "0"], r#"echo $ETCDCTL_ENDPOINTS; "$CTL" member list"#);
+    let (endpoints, list) = output.split_once('\n').unwrap();
+    for endpoint in endpoints.split(',') {
+        assert!(list.contains(&format!("http://{endpoint},")), "{output}");
+    }
 }
 
 #[test]
