@@ -46,7 +46,7 @@ fn copy_acl(old: &Path, new: &File) -> io::Result<()> {
         Ok(len) => {
             // Setting an ACL sets the mode too, and whoever opens the file before the next change of the mode can go on
             // reading it. After the version, each entry has a tag and permissions of two bytes each, and an ID.
-            for entry in acl[4..len.max(4)].chunks_exact_mut(8) {
+            for entry in acl[4..len.max(4)].as_chunks_mut::<8>().0 {
                 if entry[..2] == OTHERS_TAG {
                     entry[2..4].fill(0);
                 }

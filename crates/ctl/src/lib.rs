@@ -41,6 +41,8 @@ pub use {
     blocking::BlockingClient, command::transfer::parse_time, file_access::inherit_access, shell::with_flags,
 };
 
+// Only its features matter.
+use shared_features as _;
 use std::ffi::OsString;
 use std::process::ExitCode;
 

@@ -1,5 +1,10 @@
 //! A thread with a runtime of its own, for requests that remain when the program's runtime shuts down.
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "threads wait here after tokio's clock has ended"
+)]
+
 use futures::StreamExt;
 use futures::channel::mpsc;
 use std::cell::RefCell;

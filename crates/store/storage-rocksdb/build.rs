@@ -4,6 +4,8 @@
 //! `scripts/rocksdb` and leaves out hardware checksums. Cargo cannot set a variable for some targets only, so this script
 //! must also compile the library for the targets that `scripts/rocksdb` does not support.
 
+// Only its build script matters.
+use rocksdb_toolchain as _;
 use std::env;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};

@@ -320,8 +320,8 @@ impl Running {
         crate::data::root_password::reset(config.data_dir.clone(), node).await;
         node.start_corruption_checks(node::CorruptionChecks {
             periodic: Some(config.corrupt_check_interval).filter(|interval| !interval.is_zero()),
-            compactions: Some(config.compact_hash_check_interval)
-                .filter(|_| config.features.is_enabled("CompactHashCheck")),
+            compactions: (config.features.is_enabled("CompactHashCheck"))
+                .then_some(config.compact_hash_check_interval),
         });
         Ok(())
     }

@@ -81,7 +81,8 @@ impl RevisionTimes {
             ..pair[0]
         };
         let cost = |span: Span| (span.to_ms - span.from_ms) as f64 / (now_ms - span.from_ms).max(1) as f64;
-        let mut costs: Vec<f64> = self.spans.chunks_exact(2).map(merged).map(cost).collect();
+        let (pairs, _) = self.spans.as_chunks::<2>();
+        let mut costs: Vec<f64> = pairs.iter().map(|pair| cost(merged(pair))).collect();
         costs.sort_by(f64::total_cmp);
         let limit = costs[costs.len() / 2];
         for pair in std::mem::take(&mut self.spans).chunks(2) {

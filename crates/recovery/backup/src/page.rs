@@ -117,7 +117,7 @@ impl Page {
         };
         let len = count.checked_mul(8).ok_or_else(corrupt)?;
         let list = self.bytes.get(range(start, 0, len)).ok_or_else(corrupt)?;
-        let ids = list.chunks_exact(8).filter_map(|id| number(id, 0));
+        let ids = list.as_chunks::<8>().0.iter().filter_map(|id| number(id, 0));
         Ok(ids.collect())
     }
 

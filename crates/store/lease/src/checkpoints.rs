@@ -266,7 +266,7 @@ impl Lessor {
             checkpoints.clock = number(clock);
             checkpoints.may_have_etcd = false;
             checkpoints.term_has_checkpoint = true;
-            for pair in pairs.chunks_exact(2) {
+            for pair in pairs.as_chunks::<2>().0 {
                 let id = LeaseId(pair[0].id);
                 let Some(state) = self.leases.get(&id) else {
                     continue;

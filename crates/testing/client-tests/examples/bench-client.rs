@@ -244,11 +244,11 @@ async fn handles(cluster: &mut Cluster, writer: &Client, name: &str, endpoints: 
     cluster.members.iter_mut().for_each(|member| member.resume());
     wait(10).await;
     let mut revisions = Vec::new();
-    for member in 0..3 {
-        cluster.members[member].kill();
+    for member in &mut cluster.members {
+        member.kill();
         wait(4).await;
         revisions.push(client.put(name, "").await?);
-        cluster.members[member].start();
+        member.start();
         wait(8).await;
     }
     let mut received = 0;

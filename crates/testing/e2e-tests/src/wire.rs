@@ -229,7 +229,8 @@ async fn follow(mut read: OwnedReadHalf, received: Arc<Received>) {
                 received.goaway.store(code, Relaxed);
             }
             kind::SETTINGS => {
-                for setting in payload.chunks_exact(6).filter(|setting| setting[..2] == [0, 4]) {
+                let (settings, _) = payload.as_chunks::<6>();
+                for setting in settings.iter().filter(|setting| setting[..2] == [0, 4]) {
                     let value = u32::from_be_bytes([setting[2], setting[3], setting[4], setting[5]]);
                     received
                         .windows

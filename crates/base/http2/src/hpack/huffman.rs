@@ -104,8 +104,7 @@ pub fn decode(coded: &[u8], text: &mut Vec<u8>) -> Option<()> {
 /// Finds a code of more than eight bits. Length 0 if there is none.
 #[cold]
 fn long(bits: u64) -> (u8, u32) {
-    for length in 9..=LENGTH_MAX {
-        let (first, count, start) = CODE.lengths[length];
+    for (length, &(first, count, start)) in (9..).zip(&CODE.lengths[9..=LENGTH_MAX]) {
         let code = (bits >> (64 - length)) as u32;
         if code.wrapping_sub(first) < count {
             return (CODE.bytes[(start + code - first) as usize], length as u32);

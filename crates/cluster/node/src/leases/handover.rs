@@ -115,7 +115,8 @@ fn decode(bytes: &[u8], applied: u64) -> Option<Handover> {
     }
     let term = bytes.try_get_u64().ok()?;
     let lease = |mut bytes: &[u8]| (LeaseId(bytes.get_i64()), Duration::from_millis(bytes.get_u64()));
-    let leases = bytes.chunks_exact(LEASE_BYTES).map(lease).collect();
+    let leases = bytes.as_chunks::<LEASE_BYTES>().0.iter();
+    let leases = leases.map(|bytes| lease(bytes)).collect();
     Some(Handover { term, leases })
 }
 

@@ -218,7 +218,7 @@ impl World {
             Some(Roster::new(MemberId(id), cluster, &at_start, demand))
         });
         machine.is_up = true;
-        machine.process = Some(process).filter(|_| !machine.is_old);
+        machine.process = (!machine.is_old).then_some(process);
         let listener = self.process(id).map_or(Listener::Old, Listener::Member);
         self.links.lock().listeners.insert(url(id), listener);
     }

@@ -30,7 +30,9 @@ struct Place<'a>(&'a Uploads, usize);
 impl Uploads {
     fn enter(&self, bytes: usize, bytes_max: usize) -> Option<Place<'_>> {
         let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        Some(Place(self, bytes)).filter(|_| before + bytes <= bytes_max)
+        // Dropping it gives the bytes back.
+        let place = Place(self, bytes);
+        (before + bytes <= bytes_max).then_some(place)
     }
 }
 

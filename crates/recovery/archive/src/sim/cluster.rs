@@ -125,7 +125,7 @@ impl Cluster {
         member.process = Some(Process {
             started: now,
             state,
-            machine: Some(machine).filter(|_| !member.lacks_backup && !member.is_old),
+            machine: (!member.lacks_backup && !member.is_old).then_some(machine),
             old: member
                 .is_old
                 .then(|| Schedule::new(member.id, self.options.snapshot_interval)),

@@ -44,7 +44,7 @@ pub fn write_store(dir: &Path, (index, term): (u64, u64), is_rotten: bool) {
 
 pub fn position_of(dir: &Path) -> Option<(u64, u64)> {
     let applied = ConsistentIndex::load(&*MemoryBackend::open(dir).ok()?.snapshot().ok()?).ok()?;
-    Some((applied.index.0, applied.term.0)).filter(|_| applied.index.0 > 0)
+    (applied.index.0 > 0).then_some((applied.index.0, applied.term.0))
 }
 
 struct Store(MemoryBackend, bool);

@@ -111,8 +111,7 @@ fn column_families_are_independent(engine: &dyn Engine, scratch: &Path) {
     batch.delete(ColumnFamily::Auth, "a");
     store.write(batch).unwrap();
     for family in ColumnFamily::ALL {
-        let expected =
-            Some(family.name()).filter(|_| !matches!(family, ColumnFamily::Log | ColumnFamily::Auth));
+        let expected = (!matches!(family, ColumnFamily::Log | ColumnFamily::Auth)).then_some(family.name());
         assert_eq!(get(&*store, family, "a").as_deref(), expected, "{family:?}");
     }
 }

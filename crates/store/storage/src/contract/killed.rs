@@ -53,7 +53,7 @@ pub fn killed_while_writing(engine: &dyn Engine, scratch: &Path, test: &str) {
 
 fn write_forever(store: &dyn Backend) -> ! {
     let mut flushed = 0;
-    for round in check(store) + 1.. {
+    for round in check(store) + 1..u32::MAX {
         let mut batch = Batch::new();
         for family in ColumnFamily::ALL {
             batch.put(family, "round", round.to_string());

@@ -20,6 +20,7 @@ async fn certificate_headers_and_attributes_reach_the_collector() {
     let trusted = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&trusted, made.cert.pem()).unwrap();
     let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+    #[expect(deprecated, reason = "tests need no post-quantum key exchange")]
     let config = rustls::ServerConfig::builder().with_no_client_auth();
     let config = config
         .with_single_cert(vec![made.cert.der().clone()], key)

@@ -137,7 +137,7 @@ fn with<T>(results: &Shared, change: impl FnOnce(&mut Results) -> T) -> T {
 }
 
 async fn write(mut client: Client, number: usize, results: Shared) {
-    for n in 0u64.. {
+    for n in 0..u64::MAX {
         let key = format!("{PREFIX}{number}/{n:06}");
         if let Ok(response) = client.put(key.clone(), "v".repeat(100), None).await {
             let revision = response.header().map_or(0, |header| header.revision());

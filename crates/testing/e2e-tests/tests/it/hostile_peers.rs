@@ -193,8 +193,8 @@ async fn unauthenticated_connections_do_not_block_members() {
     let [before, _] = cluster.members[leader].memory();
     let mut silent = Vec::new();
     let mut polite = Vec::new();
-    for member in 0..3 {
-        let port = cluster.members[member].peer_port;
+    for member in &cluster.members {
+        let port = member.peer_port;
         for n in 0..400 {
             match n % 2 {
                 0 => {

@@ -53,7 +53,7 @@ impl Key {
         match self {
             Key::P256(byte) => {
                 // Release 5c7bd85 needs the public key here.
-                let point = p256_key(byte).verifying_key().to_encoded_point(false);
+                let point = p256_key(byte).verifying_key().to_sec1_point(false);
                 let public = value(0xa1, &[&value(3, &[&[0], point.as_bytes()])]);
                 sequence(&[
                     b"\x02\x01\x01",
@@ -69,7 +69,7 @@ impl Key {
     fn public(self) -> Vec<u8> {
         match self {
             Key::P256(byte) => {
-                let point = p256_key(byte).verifying_key().to_encoded_point(false);
+                let point = p256_key(byte).verifying_key().to_sec1_point(false);
                 let algorithm = sequence(&[b"\x06\x07\x2a\x86\x48\xce\x3d\x02\x01", P256]);
                 sequence(&[&algorithm, &value(3, &[&[0], point.as_bytes()])])
             }

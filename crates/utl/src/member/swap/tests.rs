@@ -84,7 +84,7 @@ fn trial(wal: &str, old: Old, stuck: Option<&str>, changes: u32) -> Result<bool,
 
 fn explore() -> Result<(), String> {
     for wal in ["log", "data/member/wal", "data"] {
-        let in_log = Some("1.wal").filter(|_| !wal.contains("member"));
+        let in_log = (!wal.contains("member")).then_some("1.wal");
         for (old, stuck) in [
             (Old::Keep, None),
             (Old::Discard, None),

@@ -406,7 +406,7 @@ impl Connection {
 
     fn take_settings(&mut self, payload: Range<usize>) {
         self.has_settings = true;
-        for setting in self.input[payload].chunks_exact(6) {
+        for setting in self.input[payload].as_chunks::<6>().0 {
             let value = u32::from_be_bytes([setting[2], setting[3], setting[4], setting[5]]);
             if setting[..2] == [0, 4] {
                 let change = i64::from(value) - self.initial_send_window;

@@ -117,7 +117,7 @@ impl Application {
 
     async fn request(&self, acknowledged: &Acknowledged) {
         let mut turn = 0;
-        for number in 0u64.. {
+        for number in 0..u64::MAX {
             let key = format!("{WRITTEN}{}/{}/{}", self.cluster.0, self.name, number / 2);
             let is_write = number % 2 == 0;
             let is_waived = || acknowledged.waived.get() == Some(self.cluster);

@@ -16,7 +16,7 @@ async fn screenshots() {
     let mut client = cluster.client().await;
     seed(&mut client).await;
     let load = tokio::spawn(async move {
-        for i in 0u64.. {
+        for i in 0..u64::MAX {
             // Changes slowly, so that the charts show something.
             let pause = 3.0 + 2.0 * (i as f64 / 4000.0).sin();
             tokio::time::sleep(Duration::from_micros((pause * 1000.0) as u64)).await;
