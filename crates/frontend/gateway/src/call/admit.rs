@@ -60,7 +60,9 @@ pub(super) fn admit(
 ) -> Result<Admitted, Status> {
     let (rpc_thread, method) = (&*connection.rpc_thread, call.method);
     let node = &rpc_thread.shared.node;
-    if !node.is_voter_or_replica() && method.rules().learners == Learners::Refused {
+    // With this check, our clients look for a member that can take their writes and watches.
+    let is_probe = method == Rpc::HealthCheck && headers.needs_leader;
+    if !node.is_voter_or_replica() && (is_probe || method.rules().learners == Learners::Refused) {
         return Err(rejected(Rejection::NotSupportedForLearner));
     }
     connection.version.count(rpc_thread, method, headers.version)?;

@@ -26,16 +26,17 @@ const PROBES: [&str; 8] = [
 ];
 
 /// Returns the status of `grpc.health.v1`, whose response has the encoding of a single number.
-async fn grpc_health(endpoint: String) -> anyhow::Result<u32> {
+async fn grpc_health(endpoint: String, needs_leader: bool) -> anyhow::Result<u32> {
     let channel = tonic::transport::Endpoint::new(endpoint)?.connect().await?;
     let mut client = tonic::client::Grpc::new(channel);
     client.ready().await?;
     let codec = tonic_prost::ProstCodec::<(), u32>::default();
     let path = "/grpc.health.v1.Health/Check".parse()?;
-    Ok(client
-        .unary(tonic::Request::new(()), path, codec)
-        .await?
-        .into_inner())
+    let mut request = tonic::Request::new(());
+    if needs_leader {
+        request.metadata_mut().insert("hasleader", "true".parse()?);
+    }
+    Ok(client.unary(request, path, codec).await?.into_inner())
 }
 
 /// Runs everything against each member. `unready` are those to which load balancers must send no clients.
@@ -54,9 +55,15 @@ async fn check_all(cluster: &Cluster, unready: [usize; 2], login: &[&str]) {
             .await;
         }
         assert_eq!(
-            grpc_health(member.endpoint()).await.expect("a response"),
+            grpc_health(member.endpoint(), false).await.expect("a response"),
             1,
             "m{number}"
+        );
+        let is_chosen = grpc_health(member.endpoint(), true).await.is_ok();
+        assert_eq!(
+            is_chosen,
+            !unready.contains(&number),
+            "a client's probe of m{number}"
         );
 
         let ctl = quoratectl(&[member.endpoint()]);
