@@ -56,7 +56,8 @@ fn text(error: impl Display) -> String {
 /// Starts the proxy. Returns only after an error.
 async fn start(values: &Values) -> Result<(), String> {
     let registration = registration(values)?;
-    let tls = listener_tls(values, protection::allowed_clients(values)?)?;
+    let user = protection::user(values)?;
+    let tls = listener_tls(values, protection::allowed_clients(values, user.clone())?)?;
     let mut cluster = cluster(values).await?;
     let mut allowed = UnsafeAllow::default();
     allowed.add_variable(&std::env::var(UnsafeAllow::VARIABLE).unwrap_or_default())?;
@@ -101,7 +102,10 @@ async fn start(values: &Values) -> Result<(), String> {
     }
     info!(address, "started gRPC proxy");
     ServiceManager::from_environment().ready(&format!("serving {address}"));
-    serve_all(proxy, listeners, resources).await.map_err(text)
+    tokio::select! {
+        result = serve_all(proxy, listeners, resources) => result.map_err(text),
+        error = protection::change_of_user(values, user) => Err(error),
+    }
 }
 
 /// Returns the limits of a member. The file descriptors that it keeps for its store serve connections to the cluster.

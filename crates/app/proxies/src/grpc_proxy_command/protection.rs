@@ -1,23 +1,44 @@
 //! The TLS flags of the proxy are in force, or it doesn't start.
 
 use super::flags::Values;
+use std::time::Duration;
 use support::{Unsafe, UnsafeAllow};
 use tls::{AllowedNames, Certificate};
 
-/// Returns the clients that may connect. Members take the common name of the proxy's certificate for the user of every
-/// request without a token, so only those who could log in as that user themselves get its permissions.
-pub(super) fn allowed_clients(values: &Values) -> Result<AllowedNames, String> {
+const NAME_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Returns the common name in `--cert`.
+pub(super) fn user(values: &Values) -> Result<Option<String>, String> {
     let Some(path) = config::value::path(&values.cert) else {
-        return Ok(AllowedNames::Any);
+        return Ok(None);
     };
     let name = Certificate::load(&path).map_err(super::text)?.common_name;
-    match name.filter(|name| !name.is_empty()) {
+    Ok(name.filter(|name| !name.is_empty()))
+}
+
+/// Returns an error once `--cert` names another user. New connections to the members use the new file, so the clients
+/// that were admitted for the old name would get the permissions of the new one.
+pub(super) async fn change_of_user(values: &Values, first: Option<String>) -> String {
+    // A file that cannot be read is not used either.
+    while user(values).ok().is_none_or(|user| user == first) {
+        tokio::time::sleep(NAME_CHECK_INTERVAL).await;
+    }
+    format!(
+        "the common name in {} has changed; start the proxy again to serve the clients with the new name",
+        values.cert
+    )
+}
+
+/// Returns the clients that may connect. Members take the common name of the proxy's certificate for the user of every
+/// request without a token, so only those who could log in as that user themselves get its permissions.
+pub(super) fn allowed_clients(values: &Values, user: Option<String>) -> Result<AllowedNames, String> {
+    match user {
         None => Ok(AllowedNames::Any),
         // The beginning is etcd's.
         Some(name) if values.trusted_ca_file.is_empty() => Err(format!(
             "cert has non empty Common Name ({name}): {}; every client would act as that user. Set --trusted-ca-file to \
              admit only clients whose certificate has the same name, or use a certificate without one",
-            path.display()
+            values.cert
         )),
         Some(name) => {
             tracing::info!(user = name, "admitting only clients with the name in --cert");

@@ -437,3 +437,30 @@ async fn the_proxy_uses_tls_on_both_sides() {
         "{message}"
     );
 }
+
+/// Catches: the clients of one user act as another, after the proxy's certificate was replaced.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_stops_when_its_certificate_names_another_user() {
+    let authority = Authority::new();
+    let (shop, root) = (authority.issue("shop", 1), authority.issue("root", 2));
+    let (listened, member) = (e2e_tests::reserve_port(), e2e_tests::reserve_port());
+    let mut command = Command::new(server_binary());
+    command
+        .args(["grpc-proxy", "start", "--cacert", &authority.file()])
+        .args(["--trusted-ca-file", &authority.file()])
+        .args(["--cert", &shop.certificate, "--key", &shop.key])
+        .args(["--cert-file", &root.certificate, "--key-file", &root.key])
+        .arg(format!("--listen-addr={}", listened.address()))
+        .arg(format!("--endpoints=https://{}", member.address()));
+    let mut proxy = e2e_tests::Process::start(&mut command, authority.path("proxy.log").into()).unwrap();
+    eventually(TIMEOUT, || async {
+        ensure!(proxy.log().contains("started gRPC proxy"), "{}", proxy.log());
+        Ok(())
+    })
+    .await;
+    std::fs::copy(&root.key, &shop.key).unwrap();
+    std::fs::copy(&root.certificate, &shop.certificate).unwrap();
+    proxy.wait_for(|| None::<()>);
+    assert_eq!(proxy.exit_status().and_then(|status| status.code()), Some(1));
+    assert!(proxy.log().contains("has changed"), "{}", proxy.log());
+}
