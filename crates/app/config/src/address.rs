@@ -121,13 +121,8 @@ impl Address {
 
     /// Returns whether only this machine can connect to a listener with this URL.
     pub(crate) fn is_local(&self) -> bool {
-        self.is_unix() || self.is_loopback()
-    }
-
-    /// Returns whether the URL names a TCP port of a loopback address.
-    pub fn is_loopback(&self) -> bool {
         let is_loopback = |ip: IpAddr| ip.to_canonical().is_loopback();
-        !self.is_unix() && (self.host == "localhost" || self.host.parse().is_ok_and(is_loopback))
+        self.is_unix() || self.host == "localhost" || self.host.parse().is_ok_and(is_loopback)
     }
 
     /// Returns the path of the Unix socket. As in etcd, it consists of host and port, separated by the colon.

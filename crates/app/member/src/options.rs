@@ -37,7 +37,10 @@ pub fn start_settings(config: &Config) -> startup::Settings {
     settings.auto_repair = config.auto_repair;
     settings.campaigns_early = config.election_tick_advance;
     settings.keeps_placeholder = crate::data::data_dir::is_run_by_k0s();
-    settings.has_no_callers = crate::sockets::callers::are_absent(config);
+    settings.has_random_ports = config
+        .listen_peer
+        .iter()
+        .all(|url| !url.is_unix() && url.port == 0);
     settings
 }
 

@@ -45,8 +45,8 @@ pub struct Settings {
     pub campaigns_early: bool,
     /// `member/snap/db` must exist, because the program that runs this member would otherwise add it to its cluster again.
     pub keeps_placeholder: bool,
-    /// It is known that no running member calls the peer URLs of this one.
-    pub has_no_callers: bool,
+    /// All peer listeners have ports that the system has just chosen, so no other member can call this one.
+    pub has_random_ports: bool,
 }
 
 /// Progress of a request of `quorateutl member force`.

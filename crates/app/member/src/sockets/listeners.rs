@@ -133,7 +133,6 @@ pub fn connector(config: &Config) -> anyhow::Result<Arc<dyn peer::Connector>> {
     Ok(Arc::new(PeerConnector {
         tls: tls::Client::new(peer_tls(config)?).context("peer TLS")?,
         local: local_address(config),
-        marks: Default::default(),
     }))
 }
 

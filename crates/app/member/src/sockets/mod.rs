@@ -1,6 +1,5 @@
 //! The sockets of a member, with their TLS.
 
-pub(crate) mod callers;
 mod chosen_ports;
 pub mod listen;
 pub(crate) mod listeners;

@@ -1,6 +1,5 @@
 //! TLS on the member's sockets: handshakes with clients and peers, and outgoing connections to peers.
 
-use crate::sockets::callers::Marks;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -185,15 +184,10 @@ pub struct PeerConnector {
     pub tls: tls::Client,
     /// Local address for connections; `None` lets the system choose.
     pub local: Option<IpAddr>,
-    /// Tells a new member on this machine that this one calls its port.
-    pub marks: Marks,
 }
 
 impl Connector for PeerConnector {
     fn connect(&self, url: Url) -> BoxFuture<'static, io::Result<BoxIo>> {
-        if let Some(port) = url.port_or_known_default() {
-            self.marks.add(port);
-        }
         let local = self.local;
         let load = || Ok::<_, tls::Error>((self.tls.revocations()?, TlsConnector::from(self.tls.config()?)));
         let connector = url.scheme().ends_with('s').then(load);

@@ -70,21 +70,10 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, empty: &Empty) -> Step 
                 false => Step::Wait("another member is still replaying its log".to_owned()),
             };
         }
-        None if facts.elapsed < LISTEN_TIME && !is_alone(settings, initial, empty) => return Step::Listen,
+        None if facts.elapsed < LISTEN_TIME && !settings.has_random_ports => return Step::Listen,
         None => {}
     }
     found::decide(settings, facts, initial, &own, may_restore)
-}
-
-/// Returns whether there is nobody to listen for. Members that start together, or after the loss of a site, may call at
-/// any moment, so anything that points to other members rules this out.
-fn is_alone(settings: &Settings, initial: &Initial, empty: &Empty) -> bool {
-    let is_only_founder = |(cluster, _): &(membership::Cluster, _)| cluster.members().len() == 1;
-    settings.has_no_callers
-        && !settings.is_existing
-        && !settings.restore_on_start
-        && empty.hints.is_empty()
-        && initial.founders.as_ref().is_ok_and(is_only_founder)
 }
 
 /// Returns the peer URLs by which a cluster may know this member.

@@ -3,8 +3,8 @@
 //! Some of these decisions need explaining:
 //!
 //! - **A member without data listens first.** The first member of a grown cluster knows no other addresses, but the others
-//!   call it every 0.4 seconds. This adds 0.7 seconds to a first start, unless a single member is known to have no callers.
-//!   The member saves the addresses that it learns, because the calls stop once the operator removes it.
+//!   call it every 0.4 seconds. This adds 0.7 seconds to every first start. The member saves the addresses that it learns,
+//!   because the calls stop once the operator removes it.
 //! - **A member ID only counts as unused if there are enough witnesses.** Members record each peer's data directory before
 //!   they exchange Raft messages with it. The leader is therefore a sufficient witness, and so is a set of members that
 //!   overlaps every quorum that the ID could have been part of, or a member that has found the address vacant ever since it

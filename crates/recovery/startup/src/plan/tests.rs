@@ -80,31 +80,6 @@ fn decide(settings: &Settings, facts: &Facts, answers: &[(String, Answer)]) -> S
     }
 }
 
-/// Fault: a single member waits for nobody, or a member founds a cluster before its old one could call.
-#[test]
-fn only_a_single_member_without_callers_starts_without_listening() {
-    let first_step = |flags, change: fn(&mut Settings, &mut Empty)| {
-        let (mut settings, mut facts) = empty_member(flags);
-        (settings.has_no_callers, facts.elapsed) = (true, Duration::ZERO);
-        if let Directory::Empty(empty) = &mut facts.directory {
-            change(&mut settings, empty);
-        }
-        decide(&settings, &facts, &[])
-    };
-    let single = "a=http://a:1";
-    let step = first_step(single, |_, _| {});
-    assert!(matches!(step, Step::Run(Entry::Found(_))), "{step:?}");
-    for step in [
-        first_step(THREE, |_, _| {}),
-        first_step(single, |settings, _| settings.has_no_callers = false),
-        first_step(single, |settings, _| settings.is_existing = true),
-        first_step(single, |settings, _| settings.restore_on_start = true),
-        first_step(single, |_, empty| empty.hints.extend([url("b")])),
-    ] {
-        assert!(matches!(step, Step::Listen), "{step:?}");
-    }
-}
-
 #[test]
 fn an_id_that_ran_beside_etcd_is_not_taken_again() {
     let (mut settings, facts) = empty_member(THREE);
