@@ -53,9 +53,6 @@ pub(crate) fn public_point(curve: Curve, secret: &[u8]) -> Option<Vec<u8>> {
 
 /// Verifies a signature in DER.
 pub(crate) fn verify_ecdsa(curve: Curve, point: &[u8], hash: &[u8], signature: &[u8]) -> Option<()> {
-    // The libraries shorten long hashes, but reject those below half the size of a coordinate.
-    let padded = curve.pad(hash).filter(|padded| padded.len() > hash.len());
-    let hash = padded.as_deref().unwrap_or(hash);
     with_library!(curve, library => {
         use library::ecdsa::signature::hazmat::PrehashVerifier as _;
         let signature = library::ecdsa::Signature::from_der(signature).ok()?;
