@@ -1,5 +1,7 @@
 //! Quoted strings in the format of Go's `strconv`.
 
+use icu_properties::props::{EnumeratedProperty, GeneralCategory, GeneralCategoryGroup};
+
 /// Formats bytes like `%q`: escapes everything but printable text, and bytes that are not UTF-8 as `\x..`.
 pub fn quote(bytes: &[u8]) -> String {
     let mut out = String::from('"');
@@ -30,10 +32,8 @@ pub fn quote(bytes: &[u8]) -> String {
 }
 
 fn is_printable(c: char) -> bool {
-    // The letter before `c` matters: the standard library escapes combining marks only at the start of a string.
-    let mut text = String::from("a");
-    text.push(c);
-    text.escape_debug().count() == 2
+    let invisible = GeneralCategoryGroup::Other.union(GeneralCategoryGroup::Separator);
+    c == ' ' || !invisible.contains(GeneralCategory::for_char(c))
 }
 
 /// Parses a quoted string at the start of `text`. Returns its value and the rest of `text`.
