@@ -25,6 +25,8 @@ pub struct Health {
     pub others_lack_quorum: bool,
     /// The last term in which this member has campaigned because the leader asked it to take over; 0 if there is none.
     pub asked_term: u64,
+    /// The tick of the last heartbeat from a leader.
+    pub heartbeat_tick: u64,
 }
 
 /// Reasons why a leader hands over by itself.

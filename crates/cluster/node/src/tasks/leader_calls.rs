@@ -14,6 +14,8 @@ use tokio::time::sleep;
 
 /// Time in which a member that can connect has done so. The transport tries twice a second, whatever the election timeout.
 const CONNECT_TIME: Duration = Duration::from_secs(1);
+/// Time between two looks at the heartbeats of a leader that can't be called.
+const HEARTBEAT_POLL: Duration = Duration::from_millis(150);
 /// Pause after a handover, in election timeouts. One that fails holds writes back for an election timeout.
 const HANDOVER_PAUSE: u32 = 10;
 
@@ -38,7 +40,7 @@ seeded_bugs::declare! {
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let follow = async {
         loop {
-            sleep(node.options.election_timeout / 2).await;
+            sleep(CONNECT_TIME / 2).await;
             check_leader(&node).await;
         }
     };
@@ -57,7 +59,6 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 }
 
 #[seeded_bug(OneWayBug::KeepsClients, return)]
-#[seeded_bug(OneWayBug::DeadLeaderCounts, node.read_barrier().await.is_ok() => true)]
 #[seeded_bug(OneWayBug::NeverRecovers, state.send_replace(false) => false)]
 async fn check_leader(node: &NodeInner) {
     let (state, leader) = (&node.leadership.is_unreachable, unreachable_leader(node));
@@ -65,17 +66,33 @@ async fn check_leader(node: &NodeInner) {
     if leader.is_none() && was_unreachable {
         state.send_replace(false);
     }
-    if leader.is_some() && !was_unreachable {
-        // The connection may be about to open.
+    // If the leader has failed, the clients are better off waiting here for the next one.
+    if let Some(leader) = leader
+        && !was_unreachable
+        && is_leader_alive(node, leader).await
+    {
+        // The connection may be about to open, or the leader may just have woken from a pause.
         sleep(CONNECT_TIME / 2).await;
-        // The barrier shows that the leader is alive. If it has failed, the clients are better off waiting here for the next one.
-        if unreachable_leader(node) == leader
-            && node.read_barrier().await.is_ok()
-            && unreachable_leader(node) == leader
-        {
+        if unreachable_leader(node) == Some(leader) {
             state.send_replace(true);
         }
     }
+}
+
+/// Waits for new heartbeats of a leader that can't be called. A read would take as long as this member's dead connection stays open.
+#[seeded_bug(OneWayBug::DeadLeaderCounts, return true)]
+async fn is_leader_alive(node: &NodeInner, leader: MemberId) -> bool {
+    let (mut last, mut count) = (node.engine.health().heartbeat_tick, 0);
+    while unreachable_leader(node) == Some(leader) {
+        sleep(HEARTBEAT_POLL).await;
+        let tick = node.engine.health().heartbeat_tick;
+        count += u32::from(std::mem::replace(&mut last, tick) != tick);
+        // The first may be the last one of a leader that has just failed.
+        if count == 2 {
+            return true;
+        }
+    }
+    false
 }
 
 fn unreachable_leader(node: &NodeInner) -> Option<MemberId> {

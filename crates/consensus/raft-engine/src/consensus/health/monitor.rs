@@ -184,6 +184,7 @@ impl HealthMonitor {
             priority: self.priority,
             successor: self.successor,
             asked_term: self.asked_term,
+            heartbeat_tick: self.leader_report.1,
             is_needed: self.needed.contains(&raft.id()),
             others_lack_quorum: !self.down.is_empty()
                 && raft.is_voter(raft.id())
