@@ -19,8 +19,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The pause after a count, as a multiple of its duration. A prefix with millions of keys gets 2% of a core.
+/// The pause after a count, as a multiple of its duration. A large prefix gets 2% of a core.
 const PAUSE_FACTOR: u32 = 50;
+/// A count also takes long if the process stalls, and an old result would hide an outage.
+const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Keys between two checks for a shutdown.
 const CHECK_KEYS: usize = 1024;
 
@@ -49,7 +51,7 @@ pub(crate) async fn observe(monitor: &Arc<Monitor>) {
                 Ok(Err(error)) => tracing::warn!(%error, "cannot count the instances of services"),
                 Ok(Ok(None)) | Err(_) => {}
             }
-            due = Instant::now() + begin.elapsed() * PAUSE_FACTOR;
+            due = Instant::now() + (begin.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
         }
         let mut services = monitor.services.lock();
         expired.iter().for_each(|key| services.expired(key));
