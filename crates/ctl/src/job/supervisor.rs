@@ -140,8 +140,8 @@ impl Supervisor {
             }
             match run.schedule.take(now()) {
                 Some(Step::ReportOverdue) => self.report(Report::Overdue),
-                // Many programs take a second one as the order to skip their cleanup.
-                Some(Step::Terminate) if self.relay.has_terminated_all() => {}
+                // Many programs take a second one as the order to skip their cleanup. A command that has lost its lock gets it anyway.
+                Some(Step::Terminate) if run.command.is_none() && self.relay.has_terminated_all() => {}
                 Some(Step::Terminate) => {
                     if run.command.is_none() && !run.was_signaled {
                         self.report(Report::Leftovers);
