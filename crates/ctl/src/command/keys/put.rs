@@ -8,7 +8,8 @@ use crate::manual::Page;
 use crate::print::Report;
 use bytes::Bytes;
 use clap::Args;
-use client::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
+use client::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, PutRequest};
+use model::Rejection;
 use std::ffi::OsString;
 use std::io::Read;
 /// Documentation of the command.
@@ -69,8 +70,20 @@ pub async fn run(context: &Context, mut flags: Flags) -> Result {
         // With an outcome of its own, so that an error reports what became of the put.
         request.lease = client.with_own_outcome().lease_grant(grant).await?.id;
     }
-    let response = client.put(request).await?;
-    context.print(Report::Put(&response))
+    let lease = request.lease;
+    let response = client.put(request).await;
+    // After other errors, the key may have been written.
+    if ttl.is_some()
+        && response
+            .as_ref()
+            .is_err_and(|error| error.is(Rejection::PermissionDenied))
+    {
+        _ = client
+            .with_own_outcome()
+            .lease_revoke(LeaseRevokeRequest { id: lease })
+            .await;
+    }
+    context.print(Report::Put(&response?))
 }
 
 impl Flags {
