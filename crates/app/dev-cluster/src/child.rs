@@ -20,6 +20,8 @@ const PROGRAM: &str = "run-program";
 const CLIENT_NAME: &str = "quoratectl";
 /// Prefix of the client's environment variables.
 const VARIABLES: &str = "ETCDCTL_";
+/// The certificates of another cluster would make a program use TLS here.
+const TLS_VARIABLES: [&str; 3] = ["ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"];
 /// Environment variable with the endpoints.
 pub const ENDPOINTS: &str = "ETCDCTL_ENDPOINTS";
 
@@ -74,6 +76,9 @@ pub fn program(words: &[String], endpoints: &str, socket: &str) -> Command {
         .args(words)
         .env(ENDPOINTS, endpoints)
         .env(control::SOCKET, socket);
+    for name in TLS_VARIABLES {
+        command.env_remove(name);
+    }
     command
 }
 
