@@ -22,7 +22,7 @@ TTL = 10  # seconds until a dead instance disappears
 
 
 def connect():
-    urls = [urlsplit(url) for url in os.environ["ETCDCTL_ENDPOINTS"].split(",")]
+    urls = [urlsplit("//" + url.split("://")[-1]) for url in os.environ["ETCDCTL_ENDPOINTS"].split(",")]
     # Finds out within 15 s that a member is gone.
     options = [("grpc.keepalive_time_ms", 10_000), ("grpc.keepalive_timeout_ms", 5_000)]
     endpoints = [

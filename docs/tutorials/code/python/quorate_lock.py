@@ -8,7 +8,7 @@ import contextlib
 import math
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -59,8 +59,8 @@ def lock(client: Any, name: str, ttl: int = 10, timeout: float | None = None) ->
 def _session(client: Any, name: str, ttl: int) -> Iterator[tuple[bytes, threading.Event]]:
     """Keeps a key in the lock's queue. Yields it, and an event that is set when it may be gone."""
     # The time counts from before each request, with a second to spare for stopping the work.
-    deadline = time.monotonic() + ttl - 1
-    lease, ended = client.lease(ttl), threading.Event()
+    deadline, lease = _retry(lambda: (time.monotonic() + ttl - 1, client.lease(ttl)), ttl)
+    ended = threading.Event()
     key = f"{name}/{lease.id:x}".encode()
 
     def renew() -> None:
@@ -80,7 +80,7 @@ def _session(client: Any, name: str, ttl: int) -> Iterator[tuple[bytes, threadin
                 ended.set()
 
     try:
-        client.put(key, "", lease=lease)
+        _retry(lambda: client.put(key, "", lease=lease), deadline - time.monotonic())
         for task in (renew, expire):
             threading.Thread(target=task, daemon=True).start()
         yield key, ended
@@ -91,6 +91,18 @@ def _session(client: Any, name: str, ttl: int) -> Iterator[tuple[bytes, threadin
             with contextlib.suppress(*_ERRORS):
                 client.revoke_lease(lease.id)
                 break
+
+
+def _retry[T](request: Callable[[], T], seconds: float) -> T:
+    """Repeats a request for some time, because the client only leaves a dead member after an error."""
+    give_up = time.monotonic() + seconds
+    while True:
+        try:
+            return request()
+        except _ERRORS:
+            if time.monotonic() >= give_up:
+                raise
+            time.sleep(_RETRY_PAUSE)
 
 
 def _acquire(client: Any, name: str, key: bytes, lost: threading.Event, give_up: float) -> int:
