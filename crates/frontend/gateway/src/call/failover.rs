@@ -67,7 +67,7 @@ impl Failover {
                 can_help && returned.is_none_or(|time| time.elapsed() >= stay_time(cause))
             }
             Some(Library::Quorate { has_other_endpoints }) => {
-                *has_other_endpoints || cause != Some(Cause::Lag)
+                *has_other_endpoints || !cause.is_some_and(Cause::has_leader)
             }
             Some(Library::Any) => true,
             Some(Library::Node | Library::Python | Library::Unknown) | None => false,
@@ -141,6 +141,8 @@ mod tests {
             let leaves = [Cause::Lag, Cause::CutOff, Cause::Outage]
                 .map(|cause| client.patience(Some(cause)) == Patience::Leaves);
             assert_eq!(leaves, expected, "{user_agent}");
+            let leaves = client.patience(Some(Cause::UnreachableLeader)) == Patience::Leaves;
+            assert_eq!(leaves, expected[0], "{user_agent}");
         }
     }
 
