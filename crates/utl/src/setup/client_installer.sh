@@ -67,9 +67,9 @@ END
 # finish ADDRESS
 finish() {
     check_installed
-    # A running proxy reads a new revocation list by itself, but its open connections keep their certificate.
+    # A running proxy reads new certificates by itself, and its application keeps its connection.
     action=start
-    for file in proxy.sh env "$NAME.pem"; do cmp -s "$STAGED/$file" "$FOLDER/$file" || action=restart; done
+    for file in proxy.sh env; do cmp -s "$STAGED/$file" "$FOLDER/$file" || action=restart; done
     getent group "$ACCOUNT" >/dev/null || groupadd --system "$ACCOUNT"
     getent passwd "$ACCOUNT" >/dev/null ||
         useradd --system --gid "$ACCOUNT" --home-dir /nonexistent --no-create-home --shell /usr/sbin/nologin "$ACCOUNT"
