@@ -64,11 +64,23 @@ pub async fn connect_tcp(url: &Url, local: Option<IpAddr>) -> io::Result<TcpStre
         .port_or_known_default()
         .ok_or_else(|| io::Error::other(format!("{url} has no port")))?;
     let stream = match local {
-        None => TcpStream::connect((host, port)).await?,
+        None => TcpStream::connect(&resolve(host, port).await?[..]).await?,
         Some(local) => connect_from(local, host, port).await?,
     };
     stream.set_nodelay(true)?;
     Ok(stream)
+}
+
+async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    Ok(in_dialing_order(tokio::net::lookup_host((host, port)).await?))
+}
+
+/// A member binds only the IPv4 address of `localhost`, so any process can listen on `::1`. Other addresses keep the
+/// resolver's order, because one that drops packets would delay every connection.
+fn in_dialing_order(addresses: impl IntoIterator<Item = SocketAddr>) -> Vec<SocketAddr> {
+    let mut addresses = Vec::from_iter(addresses);
+    addresses.sort_by_key(|address| !(address.is_ipv4() && address.ip().is_loopback()));
+    addresses
 }
 
 async fn connect_from(local: IpAddr, host: &str, port: u16) -> io::Result<TcpStream> {
@@ -116,4 +128,21 @@ pub fn accept_tcp(listener: TcpListener) -> BoxStream<'static, io::Result<Incomi
         Some((accepted, listener))
     })
     .boxed()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: a process on `::1` responds instead of the member at `localhost`.
+    #[test]
+    fn localhost_is_dialed_where_a_member_listens() {
+        let parse = |addresses: [&str; 2]| addresses.map(|it| it.parse::<SocketAddr>().unwrap());
+        let (local, remote) = (
+            parse(["[::1]:1", "127.0.0.1:1"]),
+            parse(["[fd00::1]:1", "10.0.0.1:1"]),
+        );
+        assert_eq!(in_dialing_order(local), [local[1], local[0]]);
+        assert_eq!(in_dialing_order(remote), remote);
+    }
 }

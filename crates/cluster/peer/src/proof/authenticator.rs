@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
@@ -23,8 +23,8 @@ use tokio::sync::{oneshot, watch};
 const FETCH_PATIENCE: Duration = Duration::from_millis(300);
 /// Pause after a fetch. Anyone can cause one.
 const FETCH_PAUSE: Duration = Duration::from_millis(100);
-/// Interval at which an unlisted member without a key is checked again.
-const NEWCOMER_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval at which a member without a key is checked again.
+const NO_KEY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the present state of the member, unless it has stopped.
 type RosterSource = Box<dyn Fn() -> Option<Roster> + Send + Sync>;
@@ -90,7 +90,26 @@ impl Authenticator {
             fetches: Mutex::default(),
             unsaved,
         };
-        (Arc::new(authenticator), receiver)
+        let authenticator = Arc::new(authenticator);
+        tokio::spawn(Self::follow_members_without_key(Arc::downgrade(&authenticator)));
+        (authenticator, receiver)
+    }
+
+    /// Asks the members that keep the port open again and again. No request causes that, because all are accepted.
+    #[seeded_bug(ProofBug::NoKeyNeverChecked, return)]
+    async fn follow_members_without_key(this: Weak<Self>) {
+        loop {
+            tokio::time::sleep(NO_KEY_INTERVAL).await;
+            let Some(this) = this.upgrade() else {
+                return;
+            };
+            if let Some(roster) = this.roster().filter(|roster| roster.demand != Demand::Nobody) {
+                let members = this.trust.lock().members_without_key(&roster);
+                for member in members {
+                    this.begin_fetch(member, &roster);
+                }
+            }
+        }
     }
 
     /// Sets the source of the member's state. The node has it, and needs its peers first. Until then, no request is accepted.
@@ -263,8 +282,12 @@ impl Authenticator {
                 match urls {
                     Some(urls) => {
                         let fetched = this.ask_all(member, &urls).await;
+                        let is_silent = fetched.is_none();
                         this.update(|trust| trust.on_fetched(member, fetched));
                         drop(finish);
+                        if is_silent && this.is_open_in_vain(member).await {
+                            this.update(|trust| trust.forget_no_key(member));
+                        }
                     }
                     None => this.follow_newcomer(member, finish).await,
                 }
@@ -274,6 +297,34 @@ impl Authenticator {
             finished.map(drop).boxed().shared()
         };
         Some(self.fetches.lock().entry(slot).or_insert_with(start).clone())
+    }
+
+    /// Returns whether a silent member keeps the port open although it has never started, or has a key by now.
+    #[seeded_bug(ProofBug::OpenForUnstarted, listed.name.is_empty() => false)]
+    #[seeded_bug(ProofBug::ReportedKeyIgnored, greeting.with_key.contains(..) => false)]
+    async fn is_open_in_vain(&self, member: MemberId) -> bool {
+        let Some(roster) = self.roster().filter(|_| self.trust.lock().has_no_key(member)) else {
+            return false;
+        };
+        if roster.listed(member).is_some_and(|listed| listed.name.is_empty()) {
+            return true;
+        }
+        let ask = async |other: MemberId, url: &str| {
+            let Answer::Greeting(greeting) = self.network.ask(url, None).await.ok()? else {
+                return None;
+            };
+            let is_listed = (greeting.cluster, greeting.member) == (self.cluster.0, other.0);
+            (is_listed && greeting.with_key.contains(&member.0)).then_some(())
+        };
+        let mut requests = Vec::new();
+        for other in roster.cluster.listed() {
+            if other.id != self.member && other.id != member {
+                for url in &other.peer_urls {
+                    requests.push(ask(other.id, url).boxed());
+                }
+            }
+        }
+        first_of(requests).await.is_some()
     }
 
     /// Keeps the port open while only the others list a member that has no key. It may be the leader, and has no endorsement.
@@ -286,7 +337,7 @@ impl Authenticator {
         {
             self.trust.lock().newcomer = Some(member);
             drop(finish.take());
-            tokio::time::sleep(NEWCOMER_INTERVAL).await;
+            tokio::time::sleep(NO_KEY_INTERVAL).await;
         }
         self.trust.lock().newcomer = None;
     }

@@ -27,6 +27,14 @@ seeded_bugs::declare! {
         JoinerKnowsNobody,
         /// A member without a key is never accepted if it has joined while this one was down.
         NewcomerNotLookedUp,
+        /// Whoever responds at a member's URL replaces its key, although that member is connected.
+        KeyInUseReplaced,
+        /// A member without a key is never asked again.
+        NoKeyNeverChecked,
+        /// The port stays open for a member that was upgraded while this one was down, and is now down itself.
+        ReportedKeyIgnored,
+        /// The port stays open for a member that has never started.
+        OpenForUnstarted,
         /// A process at any address can join.
         StrangerJoins,
         /// The successor of a member cannot join once that member is removed.

@@ -13,11 +13,13 @@
 //! of the receiver's ID and challenge. A proof is therefore useless at any other member, and after the receiver's restart.
 //!
 //! - **Keys are stored,** so a member needs to be reachable only once. A key that doesn't fit is fetched again, which covers
-//!   restores and lost files.
+//!   restores and lost files. A key stays while a connection that it has proved is open, because another process can have a
+//!   second address of its member.
 //! - **Endorsements** let a member accept one that it cannot reach, or that has joined while it was down. An endorsement is the
 //!   signature of a member that has fetched the key itself.
 //! - **etcd and Quorate 0.6 have no key.** While one of them responds at a listed URL, anyone could pose as it, so the port
 //!   is open. It closes when the last of them is upgraded or removed, and so do the connections that have no proof.
+//!   Such a member is asked again every second. Its silence alone keeps the port open, because it may be repairing itself.
 //!
 //! `trust.rs` has the rules, and `model.rs` checks them. `server/access.rs` lists the paths that need no proof.
 

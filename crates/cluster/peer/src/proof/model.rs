@@ -17,6 +17,8 @@ use tokio::sync::watch;
 
 const CLUSTER: ClusterId = ClusterId(7);
 const STRANGER: u64 = 999;
+/// A member that was added, and has not published its name.
+const UNSTARTED: u64 = 998;
 
 type Check = Result<(), String>;
 
@@ -29,7 +31,11 @@ fn cluster(ids: &BTreeSet<u64>, removed: &BTreeSet<u64>) -> Cluster {
         id: MemberId(*id),
         peer_urls: vec![url(*id)],
         is_learner: false,
-        name: format!("m{id}"),
+        name: if *id == UNSTARTED {
+            String::new()
+        } else {
+            format!("m{id}")
+        },
         client_urls: Vec::new(),
     };
     Cluster::from_members(CLUSTER, ids.iter().map(member).collect())
@@ -338,6 +344,23 @@ impl World {
         self.start(id);
     }
 
+    /// Lets another process respond at a member's URL, and makes 1 ask it.
+    async fn take_over(&self, id: u64, listener: Listener) -> Option<Listener> {
+        let before = self.links.lock().listeners.insert(url(id), listener);
+        pause().await;
+        self.is_accepted(id, None, 1).await;
+        before
+    }
+
+    /// Checks whether 1 accepts anyone, after it had time to ask the others.
+    async fn expect_open(&self, is_open: bool, when: &str) -> Check {
+        pause().await;
+        match self.is_accepted(STRANGER, None, 1).await == is_open {
+            true => Ok(()),
+            false => Err(format!("the port must be open ({is_open}) {when}")),
+        }
+    }
+
     /// Calls the others before they reconnect, because a member that runs etcd gets no introductions.
     async fn call_as_old(&mut self, id: u64) -> Check {
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -459,10 +482,18 @@ impl World {
     }
 }
 
-fn run(begins_old: bool, mut next: impl FnMut(&World) -> Option<Step>) -> Check {
+async fn pause() {
+    tokio::time::sleep(Duration::from_millis(2500)).await;
+}
+
+fn block_on(check: impl Future<Output = Check>) -> Check {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
-    runtime.block_on(async {
+    runtime.block_on(check)
+}
+
+fn run(begins_old: bool, mut next: impl FnMut(&World) -> Option<Step>) -> Check {
+    block_on(async {
         let (mut world, mut steps) = (World::new(begins_old).await, Vec::new());
         while let Some(step) = next(&world) {
             steps.push(step);
@@ -503,6 +534,8 @@ const PROCEDURES: &[(bool, &[Step])] = {
 };
 
 fn check_procedures() -> Check {
+    block_on(check_takeovers())?;
+    block_on(check_silence())?;
     PROCEDURES.iter().try_for_each(|(begins_old, steps)| {
         let mut steps = steps.iter().copied();
         run(*begins_old, |_| steps.next())
@@ -534,6 +567,49 @@ fn check_random_steps(seed: u64) -> Check {
         };
         (count <= 20).then_some(step)
     })
+}
+
+/// A stranger responds at a member's URL. That has no effect beside a connected member, and otherwise no lasting one.
+async fn check_takeovers() -> Check {
+    let mut world = World::new(false).await;
+    world.take(Step::EnableAuth).await?;
+    let (first, second) = (world.process(1).unwrap(), world.process(2).unwrap());
+    let mut connection = Claim::new(Some(MemberId(2)), second.proof_for(MemberId(1)));
+    first.accepts(&mut connection);
+    let real = world
+        .take_over(2, Listener::Impostor(trust(2, None).greeting(None)))
+        .await;
+    world.take_over(2, Listener::Old).await;
+    world.expect_open(false, "beside a connected member").await?;
+    if !first.accepts(&mut connection) {
+        return Err("a connected member has lost its key".into());
+    }
+    drop(connection);
+    world.take_over(2, Listener::Old).await;
+    world.expect_open(true, "after a rollback").await?;
+    world.take_over(2, real.unwrap()).await;
+    world.expect_open(false, "after the member is back").await?;
+    world.state.members.insert(UNSTARTED);
+    world.catch_up(1);
+    world.take_over(UNSTARTED, Listener::Old).await;
+    world.links.lock().listeners.remove(&url(UNSTARTED));
+    world
+        .expect_open(false, "for a member that has never started")
+        .await
+}
+
+/// The last member without a key is down. Only the others can know that it was upgraded.
+async fn check_silence() -> Check {
+    use Step::*;
+    let mut world = World::new(true).await;
+    for step in [EnableAuth, Upgrade(1), Upgrade(2), Stop(3)] {
+        world.take(step).await?;
+    }
+    world.expect_open(true, "while 0.6 may repair itself").await?;
+    for step in [Stop(1), Upgrade(3), Stop(3), Start(1)] {
+        world.take(step).await?;
+    }
+    world.expect_open(false, "after a missed upgrade").await
 }
 
 /// A member loses its disk. The leader removes it, and the next leader must add its successor.

@@ -7,7 +7,7 @@ use model::{ClusterId, MemberId};
 use seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 /// Endorsements that a member keeps of its own key. One of them must come from a member that the receiver knows.
 const ENDORSEMENTS_MAX: usize = 32;
@@ -61,8 +61,8 @@ impl Roster {
 pub(crate) struct Claim {
     pub(crate) member: Option<MemberId>,
     proof: Option<Signature>,
-    /// The key that has signed the proof, once that was checked.
-    signer: Option<PublicKey>,
+    /// The key that has signed the proof, once that was checked. It is in use as long as the claim exists.
+    signer: Option<Arc<PublicKey>>,
 }
 
 impl Claim {
@@ -104,6 +104,9 @@ pub(crate) struct Greeting {
     pub(super) challenge: u128,
     /// Of the key in the introduction.
     pub(super) endorsement: Option<Signature>,
+    /// The members whose keys it has fetched.
+    #[serde(default)]
+    pub(super) with_key: Vec<u64>,
 }
 
 /// What has last responded at the listed URL of a member.
@@ -140,6 +143,8 @@ pub(super) struct Trust {
     challenge: u128,
     /// The members whose listed URLs did not respond to the last request for their key.
     silent: BTreeSet<u64>,
+    /// The keys that have last proved a member. Its open connections keep them alive.
+    in_use: BTreeMap<u64, Weak<PublicKey>>,
     /// A member without a key that only the others list, because it has joined while this one was down.
     pub(super) newcomer: Option<MemberId>,
 }
@@ -169,6 +174,7 @@ impl Trust {
             is_saved,
             challenge,
             silent: BTreeSet::new(),
+            in_use: BTreeMap::new(),
             newcomer: None,
         }
     }
@@ -182,6 +188,7 @@ impl Trust {
         self.stored.fetched.retain(|member, _| stays(member));
         self.stored.endorsed.retain(|member, _| stays(member));
         self.silent.retain(stays);
+        self.in_use.retain(|member, _| stays(member));
         Some(self.stored.clone())
     }
 
@@ -205,7 +212,9 @@ impl Trust {
                 key: &other.key,
             })
         });
+        let known = self.stored.fetched.keys().copied();
         Greeting {
+            with_key: known.filter(|other| self.fetched_key(*other).is_some()).collect(),
             cluster,
             member,
             key: self.key.clone(),
@@ -237,14 +246,32 @@ impl Trust {
     }
 
     /// Handles the response from a listed URL of a member, or the silence of all of them.
+    #[seeded_bug(ProofBug::KeyInUseReplaced, self.is_in_use(member) => false)]
     pub(super) fn on_fetched(&mut self, MemberId(member): MemberId, fetched: Option<Fetched>) {
         let Some(fetched) = fetched else {
             self.silent.insert(member);
             return;
         };
         self.silent.remove(&member);
+        if self.is_in_use(member) {
+            return;
+        }
         self.is_saved &= self.stored.endorsed.remove(&member).is_none();
         self.is_saved &= self.stored.fetched.insert(member, fetched.clone()) == Some(fetched);
+    }
+
+    /// Returns whether the fetched key of a member has proved a connection that is still open.
+    fn is_in_use(&self, member: u64) -> bool {
+        let key = self.in_use.get(&member).and_then(Weak::upgrade);
+        key.is_some_and(|key| self.fetched_key(member) == Some(&*key))
+    }
+
+    /// Stops keeping the port open for a member, unless it has responded meanwhile. Its next request causes another fetch.
+    pub(super) fn forget_no_key(&mut self, member: MemberId) {
+        if self.has_no_key(member) && self.silent.contains(&member.0) {
+            self.stored.fetched.remove(&member.0);
+            self.is_saved = false;
+        }
     }
 
     /// Keeps an endorsement of the own key.
@@ -337,7 +364,7 @@ impl Trust {
     }
 
     /// Returns whether a request may pass.
-    pub(super) fn accepts(&self, claim: &mut Claim, roster: &Roster) -> bool {
+    pub(super) fn accepts(&mut self, claim: &mut Claim, roster: &Roster) -> bool {
         if self.is_open(roster) {
             return true;
         }
@@ -346,8 +373,15 @@ impl Trust {
         };
         let statement = self.proof(member.0, self.stored.member, self.challenge);
         let is_signer =
-            |key: &&PublicKey| claim.signer.as_ref() == Some(key) || key.has_signed(&statement, proof);
-        claim.signer = self.keys_of(member, roster).find(is_signer).cloned();
+            |key: &&PublicKey| claim.signer.as_deref() == Some(*key) || key.has_signed(&statement, proof);
+        let signer = self.keys_of(member, roster).find(is_signer).cloned();
+        claim.signer = signer.map(|key| {
+            let in_use = self.in_use.entry(member.0).or_default();
+            let shared = in_use.upgrade().filter(|it| **it == key);
+            let shared = shared.unwrap_or_else(|| Arc::new(key));
+            *in_use = Arc::downgrade(&shared);
+            shared
+        });
         claim.signer.is_some()
     }
 }
