@@ -14,8 +14,8 @@ use hyper::body::Incoming;
 use std::io;
 use std::sync::Arc;
 
-/// Largest accepted introduction: one with all its endorsements.
-const INTRODUCTION_BYTES_MAX: usize = 8 << 10;
+/// Largest accepted introduction: one with all its endorsements, and its longest chain.
+const INTRODUCTION_BYTES_MAX: usize = 40 << 10;
 
 /// Returns the sender that a request names, and its proof.
 pub(crate) fn claim_of(headers: &HeaderMap) -> Claim {

@@ -3,7 +3,7 @@
 use super::bugs::ProofBug;
 use super::file;
 use super::keys::{SecretKey, Signature};
-use super::trust::{Claim, Demand, Endorsement, Fetched, Greeting, Introduction, Roster, Stored, Trust};
+use super::trust::{Claim, Demand, Fetched, Greeting, Introduction, Roster, Stored, Trust};
 use super::wire::{Answer, Network, PROOF};
 use crate::identity::{CLUSTER, MEMBER};
 use crate::{Connector, Error};
@@ -169,10 +169,7 @@ impl Authenticator {
             return Ok(None);
         }
         let proof = self.update(|trust| {
-            if let Some(signature) = greeting.endorsement.clone() {
-                let by = greeting.member;
-                trust.on_endorsement(Endorsement { by, signature });
-            }
+            trust.on_greeting(&greeting);
             trust.proof_for(&greeting)
         });
         if let Some(member) = expected {

@@ -11,6 +11,10 @@ seeded_bugs::declare! {
         EndorsementUnchecked,
         /// A member that has joined while this one was down is never accepted.
         EndorsementIgnored,
+        /// Only the endorsement of a known member counts, and not one of its successors.
+        ChainIgnored,
+        /// What a removed member has endorsed can still endorse others.
+        ChainOutlivesRemoval,
         /// A proof is valid for every process of its receiver.
         ChallengeIgnored,
         /// A member signs the challenge of whoever responds, which may have copied it from another member.

@@ -62,6 +62,11 @@ impl SecretKey {
 }
 
 impl PublicKey {
+    /// Returns whether this key and a signature have the lengths of Ed25519 in Base64.
+    pub(super) fn is_well_formed_with(&self, signature: &Signature) -> bool {
+        (self.0.len(), signature.0.len()) == (43, 86)
+    }
+
     pub(super) fn has_signed(&self, statement: &Statement<'_>, signature: &Signature) -> bool {
         let (Ok(key), Ok(signature)) = (BASE64.decode(&self.0), BASE64.decode(&signature.0)) else {
             return false;

@@ -16,7 +16,8 @@
 //!   restores and lost files. A key stays while a connection that it has proved is open, because another process can have a
 //!   second address of its member.
 //! - **Endorsements** let a member accept one that it cannot reach, or that has joined while it was down. An endorsement is the
-//!   signature of a member that has fetched the key itself.
+//!   signature of a member that has fetched the key itself. Members inherit the endorsements of their endorsers, so that a
+//!   chain leads back to a key that the receiver knows, even if the others were replaced several times.
 //! - **etcd and Quorate 0.6 have no key.** While one of them responds at a listed URL, anyone could pose as it, so the port
 //!   is open. It closes when the last of them is upgraded or removed, and so do the connections that have no proof.
 //!   Such a member is asked again every second. Its silence alone keeps the port open, because it may be repairing itself.

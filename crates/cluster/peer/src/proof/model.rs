@@ -2,7 +2,7 @@
 //! member may be locked out.
 
 use super::keys::{SecretKey, Signature};
-use super::trust::{Endorsement, Fetched, Greeting, Introduction, Stored, Trust};
+use super::trust::{Fetched, Greeting, Introduction, Stored, Trust};
 use super::wire::{Answer, Network};
 use super::{Authenticator, Callee, Claim, Demand, ProofBug, Roster, Successors};
 use crate::{ClusterMembers, Error};
@@ -49,6 +49,15 @@ fn trust(id: u64, stored: Option<Stored>) -> Trust {
         SecretKey::generate(),
         rand::random(),
     )
+}
+
+fn endorse(by: &mut Trust, other: &mut Trust) {
+    let introduction = other.introduction();
+    by.on_fetched(
+        MemberId(introduction.member),
+        Some(Fetched::Key(introduction.key.clone())),
+    );
+    other.on_greeting(&by.greeting(Some(&introduction)));
 }
 
 #[derive(Clone)]
@@ -433,10 +442,7 @@ impl World {
     /// Returns a process that claims an ID, with its own key and with an endorsement by `endorser`.
     fn impostor(&self, id: u64, endorser: (u64, Option<Stored>)) -> Arc<Authenticator> {
         let (mut own, mut other) = (trust(id, None), trust(endorser.0, endorser.1));
-        other.on_fetched(MemberId(id), Some(Fetched::Key(own.introduction().key)));
-        let signature = other.greeting(Some(&own.introduction())).endorsement.unwrap();
-        let by = endorser.0;
-        own.on_endorsement(Endorsement { by, signature });
+        endorse(&mut other, &mut own);
         self.authenticator(id, own).0
     }
 
@@ -523,12 +529,16 @@ const PROCEDURES: &[(bool, &[Step])] = {
         (false, &[EnableAuth, Stop(3), Add(4), RollBack(4), StartBehind(3, 4)]),
         // All others are replaced while a member is down, as in a switch of sites.
         (false, &[EnableAuth, Stop(3), Add(4), Remove(1), Add(5), Remove(2), Start(3)]),
+        // The same again and again, with and without passwords.
+        (false, &[Remove(2), Stop(3), Add(4), Remove(1), Add(5), Remove(4), Start(3)]),
+        (false, &[EnableAuth, Remove(2), Stop(3), Add(4), Remove(1), Add(5), Remove(4), Add(6), Remove(5), Start(3)]),
         (false, &[EnableAuth, RestoreAll, LoseKeys(2), Repair(1), Force(3), Add(4), Add(5)]),
         // A repair from a member that has joined meanwhile.
         (false, &[EnableAuth, Stop(3), Add(4), Repair(3)]),
         // Links that work one way.
         (false, &[EnableAuth, Cut(1, 2), Cut(1, 3), Start(1), Start(2), Add(4), Cut(2, 4), Cut(3, 4), Start(4)]),
         (false, &[EnableAuth, Cut(1, 2), LoseKeys(2)]),
+        (true, &[EnableAuth, Upgrade(1), Upgrade(2), Cut(1, 3), Start(1)]),
         (false, &[EnableAuth, Squat(1), Squat(2), Remove(3)]),
     ]
 };
@@ -536,6 +546,7 @@ const PROCEDURES: &[(bool, &[Step])] = {
 fn check_procedures() -> Check {
     block_on(check_takeovers())?;
     block_on(check_silence())?;
+    block_on(check_chain_of_removed())?;
     PROCEDURES.iter().try_for_each(|(begins_old, steps)| {
         let mut steps = steps.iter().copied();
         run(*begins_old, |_| steps.next())
@@ -552,14 +563,21 @@ fn check_random_steps(seed: u64) -> Check {
         );
         let id = random.pick(&members);
         let (is_all_up, is_up) = (running == members, running.contains(&id));
+        // A member without a key endorses nobody, so one that is down can only follow members that have one.
+        let has_keys = members.iter().all(|id| !world.machines[id].is_old);
+        let can_change = is_all_up || (has_keys && running.len() > 1);
+        let knows_one = |id: &u64| {
+            let applied = world.machines[id].applied.lock();
+            running.iter().any(|other| applied.members.contains(other))
+        };
         let step = match random.below(12) {
             0 | 1 => Step::EnableAuth,
             2 if is_all_up && members.len() > 2 => Step::Stop(id),
             3 | 4 => Step::Upgrade(id),
-            5 => Step::RollBack(id),
+            5 if members.iter().all(knows_one) => Step::RollBack(id),
             6 if is_all_up => Step::LoseKeys(id),
-            7 if is_all_up && members.len() < 5 => Step::Add(100 + count),
-            8 if is_all_up && members.len() > 1 => Step::Remove(id),
+            7 if can_change && members.len() < 5 => Step::Add(100 + count),
+            8 if can_change && members.len() > 1 => Step::Remove(id),
             9 if is_all_up => Step::Repair(id),
             10 if is_all_up && is_up => Step::Squat(id),
             11 if count % 3 == 0 => Step::RestoreAll,
@@ -610,6 +628,24 @@ async fn check_silence() -> Check {
         world.take(step).await?;
     }
     world.expect_open(false, "after a missed upgrade").await
+}
+
+/// A member has endorsed a stranger, which has endorsed another one. Both lose their access with that member.
+async fn check_chain_of_removed() -> Check {
+    let mut world = World::new(false).await;
+    world.take(Step::EnableAuth).await?;
+    world.stop(3);
+    let (mut first, mut second) = (trust(STRANGER - 10, None), trust(STRANGER, None));
+    endorse(&mut trust(3, world.machines[&3].disk.clone()), &mut first);
+    endorse(&mut first, &mut second);
+    let (stranger, _) = world.authenticator(STRANGER, second);
+    let proof = stranger.introduce(&url(1), Callee::Any).await.unwrap();
+    world.commit(|world| world.remove(3));
+    let again = stranger.introduce(&url(1), Callee::Any).await.unwrap();
+    match world.is_accepted(STRANGER, proof, 1).await || world.is_accepted(STRANGER, again, 1).await {
+        true => Err("a chain outlives the member at its start".into()),
+        false => Ok(()),
+    }
 }
 
 /// A member loses its disk. The leader removes it, and the next leader must add its successor.

@@ -11,6 +11,8 @@ use std::sync::{Arc, Weak};
 
 /// Endorsements that a member keeps of its own key. One of them must come from a member that the receiver knows.
 const ENDORSEMENTS_MAX: usize = 32;
+/// Endorsements that a member keeps of other keys. Each replacement among three members adds about five.
+const CHAIN_MAX: usize = 128;
 
 /// Who must prove to be a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -86,6 +88,24 @@ pub(crate) struct Endorsement {
     pub(super) signature: Signature,
 }
 
+/// An endorsement, with what it is about.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Link {
+    member: u64,
+    key: PublicKey,
+    endorsement: Endorsement,
+}
+
+impl Link {
+    fn new(member: u64, key: &PublicKey, endorsement: &Endorsement) -> Link {
+        Link {
+            member,
+            key: key.clone(),
+            endorsement: endorsement.clone(),
+        }
+    }
+}
+
 /// What a member sends when it connects. All of it is public.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Introduction {
@@ -93,6 +113,9 @@ pub(crate) struct Introduction {
     pub(super) member: u64,
     pub(super) key: PublicKey,
     pub(super) endorsements: Vec<Endorsement>,
+    /// The endorsements of its endorsers, and of theirs.
+    #[serde(default)]
+    pub(super) chain: Vec<Link>,
 }
 
 /// What a member tells anyone who asks for its key.
@@ -107,6 +130,9 @@ pub(crate) struct Greeting {
     /// The members whose keys it has fetched.
     #[serde(default)]
     pub(super) with_key: Vec<u64>,
+    /// What backs the endorsement, oldest first.
+    #[serde(default)]
+    pub(super) chain: Vec<Link>,
 }
 
 /// What has last responded at the listed URL of a member.
@@ -134,6 +160,9 @@ pub(super) struct Stored {
     endorsed: BTreeMap<u64, Endorsed>,
     /// Of the own key, oldest first.
     endorsements: VecDeque<Endorsement>,
+    /// From the greetings of the endorsers, oldest first.
+    #[serde(default)]
+    chain: VecDeque<Link>,
 }
 
 pub(super) struct Trust {
@@ -167,6 +196,7 @@ impl Trust {
             fetched: BTreeMap::new(),
             endorsed: BTreeMap::new(),
             endorsements: VecDeque::new(),
+            chain: VecDeque::new(),
         });
         Trust {
             key: stored.secret.public(),
@@ -198,6 +228,7 @@ impl Trust {
             member: self.stored.member,
             key: self.key.clone(),
             endorsements: self.stored.endorsements.iter().cloned().collect(),
+            chain: self.stored.chain.iter().cloned().collect(),
         }
     }
 
@@ -213,7 +244,14 @@ impl Trust {
             })
         });
         let known = self.stored.fetched.keys().copied();
+        let own = self
+            .stored
+            .endorsements
+            .iter()
+            .map(|it| Link::new(member, &self.key, it));
+        let chain = self.stored.chain.iter().cloned().chain(own);
         Greeting {
+            chain: endorsement.as_ref().map_or_else(Vec::new, |_| chain.collect()),
             with_key: known.filter(|other| self.fetched_key(*other).is_some()).collect(),
             cluster,
             member,
@@ -274,10 +312,22 @@ impl Trust {
         }
     }
 
-    /// Keeps an endorsement of the own key.
-    pub(super) fn on_endorsement(&mut self, endorsement: Endorsement) {
+    /// Keeps the endorsement of the own key in a greeting, and what backs it.
+    pub(super) fn on_greeting(&mut self, other: &Greeting) {
+        let Some(signature) = other.endorsement.clone() else {
+            return;
+        };
+        let endorsement = Endorsement {
+            by: other.member,
+            signature,
+        };
+        let is_new = !self.stored.endorsements.contains(&endorsement);
+        // Full chains would otherwise push out each other's links with every greeting.
+        if is_new || self.stored.chain.len() < CHAIN_MAX {
+            self.inherit(&other.chain);
+        }
         let kept = &mut self.stored.endorsements;
-        if !kept.contains(&endorsement) {
+        if is_new {
             kept.retain(|earlier| earlier.by != endorsement.by);
             kept.drain(..kept.len().saturating_sub(ENDORSEMENTS_MAX - 1));
             kept.push_back(endorsement);
@@ -285,35 +335,94 @@ impl Trust {
         }
     }
 
+    fn inherit(&mut self, chain: &[Link]) {
+        let kept = &mut self.stored.chain;
+        for link in &chain[chain.len().saturating_sub(CHAIN_MAX)..] {
+            let is_useful = link.member != self.stored.member && !kept.contains(link);
+            if is_useful && link.key.is_well_formed_with(&link.endorsement.signature) {
+                kept.push_back(link.clone());
+                self.is_saved = false;
+            }
+        }
+        kept.drain(..kept.len().saturating_sub(CHAIN_MAX));
+    }
+
     /// Returns whether a member has a key, and has not endorsed this one's yet.
     pub(super) fn awaits_endorsement(&self, MemberId(member): MemberId) -> bool {
         self.fetched_key(member).is_some() && self.stored.endorsements.iter().all(|it| it.by != member)
     }
 
-    /// Accepts the key in an introduction if a known member has endorsed it.
+    /// Accepts the key in an introduction if a known member has endorsed it, directly or through the chain.
     #[seeded_bug(ProofBug::EndorsementIgnored, return)]
+    #[seeded_bug(ProofBug::ChainIgnored, self.follow_chain(..) => ())]
+    pub(super) fn on_introduction(&mut self, other: &Introduction, roster: &Roster) {
+        if !self.accept_endorsed(other, roster) {
+            self.follow_chain(&other.chain, roster);
+            self.accept_endorsed(other, roster);
+        }
+    }
+
+    fn accept_endorsed(&mut self, other: &Introduction, roster: &Roster) -> bool {
+        // The newest, because its member is the least likely to be removed soon.
+        let newest = other.endorsements.iter().rev().take(ENDORSEMENTS_MAX);
+        let mut links = newest.map(|endorsement| Link::new(other.member, &other.key, endorsement));
+        let valid = links.find(|link| self.check(link, roster) == Some(true));
+        valid.inspect(|link| self.accept(link)).is_some()
+    }
+
+    /// Learns the keys of the members that have joined while this one was down.
+    fn follow_chain(&mut self, chain: &[Link], roster: &Roster) {
+        let mut open = Vec::from_iter(chain.iter().rev().take(CHAIN_MAX));
+        // Anyone can send signatures, and each takes time.
+        let mut failures = 0;
+        while failures < ENDORSEMENTS_MAX {
+            open.retain(|link| {
+                let member = MemberId(link.member);
+                link.member != self.stored.member
+                    && !roster.cluster.is_removed(member)
+                    && self.known_keys(member, roster).next().is_none()
+            });
+            let mut links = open.iter().enumerate();
+            let Some((index, is_valid)) =
+                links.find_map(|(index, link)| Some((index, self.check(link, roster)?)))
+            else {
+                return;
+            };
+            let link = open.remove(index);
+            match is_valid {
+                true => self.accept(link),
+                false => failures += 1,
+            }
+        }
+    }
+
+    /// Returns whether a link has the signature of its endorser, or `None` if that is no known member.
     #[seeded_bug(ProofBug::RemovedEndorses, roster.cluster.is_removed(..) => false)]
     #[seeded_bug(ProofBug::EndorsementUnchecked, key.has_signed(..) => true)]
-    pub(super) fn on_introduction(&mut self, other: &Introduction, roster: &Roster) {
-        let is_valid = |endorsement: &&Endorsement| {
-            let statement = Statement::Endorsement {
-                cluster: self.stored.cluster,
-                by: endorsement.by,
-                member: other.member,
-                key: &other.key,
-            };
-            let own = (endorsement.by == self.stored.member).then_some(&self.key);
-            let key = own.or(self.fetched_key(endorsement.by));
-            !roster.cluster.is_removed(MemberId(endorsement.by))
-                && key.is_some_and(|key| key.has_signed(&statement, &endorsement.signature))
-        };
-        // The newest, because its member is the least likely to be removed soon.
-        let mut newest = other.endorsements.iter().rev().take(ENDORSEMENTS_MAX);
-        if let Some(endorsement) = newest.find(is_valid) {
-            let (key, by) = (other.key.clone(), endorsement.by);
-            let endorsed = Endorsed { key, by };
-            self.is_saved &= self.stored.endorsed.insert(other.member, endorsed.clone()) == Some(endorsed);
+    fn check(&self, link: &Link, roster: &Roster) -> Option<bool> {
+        let Endorsement { by, signature } = &link.endorsement;
+        if roster.cluster.is_removed(MemberId(*by)) {
+            return None;
         }
+        let statement = Statement::Endorsement {
+            cluster: self.stored.cluster,
+            by: *by,
+            member: link.member,
+            key: &link.key,
+        };
+        let own = (*by == self.stored.member).then_some(&self.key);
+        let mut keys = own
+            .into_iter()
+            .chain(self.known_keys(MemberId(*by), roster))
+            .peekable();
+        keys.peek()?;
+        Some(keys.any(|key| key.has_signed(&statement, signature)))
+    }
+
+    fn accept(&mut self, link: &Link) {
+        let (key, by) = (link.key.clone(), link.endorsement.by);
+        let endorsed = Endorsed { key, by };
+        self.is_saved &= self.stored.endorsed.insert(link.member, endorsed.clone()) == Some(endorsed);
     }
 
     fn fetched_key(&self, member: u64) -> Option<&PublicKey> {
@@ -329,17 +438,34 @@ impl Trust {
 
     /// Returns the keys that prove a member. It need not be listed, because a restart can go back to an earlier list.
     #[seeded_bug(ProofBug::RemovedKeepsAccess, roster.cluster.is_removed(id) => false)]
-    #[seeded_bug(ProofBug::RemovedEndorses, roster.cluster.is_removed(MemberId(endorsed.by)) => false)]
     fn keys_of(&self, id: MemberId, roster: &Roster) -> impl Iterator<Item = &PublicKey> {
-        let fetched = self.fetched_key(id.0);
-        let endorsed = self.stored.endorsed.get(&id.0).filter(|endorsed| {
-            // What responds at the listed URL decides, because an endorsement can be of an earlier key.
-            (fetched.is_none() || self.silent.contains(&id.0))
-                && (roster.listed(id).is_some() || !roster.cluster.is_removed(MemberId(endorsed.by)))
-        });
         let is_member = !roster.cluster.is_removed(id);
-        let keys = fetched.into_iter().chain(endorsed.map(|endorsed| &endorsed.key));
-        keys.filter(move |_| is_member)
+        self.known_keys(id, roster).filter(move |_| is_member)
+    }
+
+    fn known_keys(&self, id: MemberId, roster: &Roster) -> impl Iterator<Item = &PublicKey> {
+        let fetched = self.fetched_key(id.0);
+        let endorsed = self.stored.endorsed.get(&id.0).filter(|_| {
+            // What responds at the listed URL decides, because an endorsement can be of an earlier key.
+            (fetched.is_none() || self.silent.contains(&id.0)) && self.leads_to_member(id.0, roster)
+        });
+        fetched.into_iter().chain(endorsed.map(|endorsed| &endorsed.key))
+    }
+
+    /// Returns whether the endorsers of an unlisted member lead to a known one, without passing a removed one.
+    #[seeded_bug(ProofBug::RemovedEndorses, roster.cluster.is_removed(..) => false)]
+    #[seeded_bug(ProofBug::ChainOutlivesRemoval, self.stored.endorsed.get(..) => _.filter(|_| member == first))]
+    fn leads_to_member(&self, first: u64, roster: &Roster) -> bool {
+        let mut member = first;
+        for _ in 0..=CHAIN_MAX {
+            let endorsed = self.stored.endorsed.get(&member);
+            match endorsed.filter(|_| roster.listed(MemberId(member)).is_none()) {
+                Some(endorsed) if roster.cluster.is_removed(MemberId(endorsed.by)) => return false,
+                Some(endorsed) => member = endorsed.by,
+                None => return true,
+            }
+        }
+        false
     }
 
     /// Returns the members that run etcd or Quorate 0.6.
