@@ -134,20 +134,25 @@ fn decode<M: Message + Default>(mut bytes: Bytes) -> Result<M, Status> {
 pub(crate) fn write<M: Message>(result: Result<tonic::Response<M>, Status>) -> Response<GrpcBody> {
     let framed = result.and_then(|response| {
         let (metadata, message, _) = response.into_parts();
-        let len = message.encoded_len();
-        let mut framed = start_message(len, len)?;
-        // Cannot fail, because the buffer grows as needed.
-        message.encode_raw(&mut framed);
-        Ok((framed, metadata))
+        Ok((frame(&message)?, metadata))
     });
     match framed {
         Ok((framed, metadata)) => {
-            let mut response = ok_response(GrpcBody::message(framed.freeze()));
+            let mut response = ok_response(GrpcBody::message(framed));
             response.headers_mut().extend(metadata.into_headers());
             response
         }
         Err(status) => error_response(status),
     }
+}
+
+/// Encodes a message with its gRPC header.
+pub(super) fn frame(message: &impl Message) -> Result<Bytes, Status> {
+    let len = message.encoded_len();
+    let mut framed = start_message(len, len)?;
+    // Cannot fail, because the buffer grows as needed.
+    message.encode_raw(&mut framed);
+    Ok(framed.freeze())
 }
 
 /// Encodes a response that contains already encoded `fields`, between the fields of `before` and those of `after`.

@@ -208,7 +208,8 @@ impl Observer {
             },
         };
         self.leader = Some(self.queue.watch(pb::WatchCreateRequest {
-            key: kv.key.clone(),
+            // A slice would keep the leader's value in memory.
+            key: Bytes::copy_from_slice(&kv.key),
             start_revision: header.revision + 1,
             ..Default::default()
         }));

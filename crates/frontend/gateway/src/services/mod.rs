@@ -30,7 +30,7 @@ pub(crate) use snapshot::SNAPSHOTS_MAX;
 use crate::messages::grpc_body::GrpcBody;
 use crate::messages::large_txns::LARGE_TXNS;
 use crate::messages::request_body::RequestBody;
-use crate::messages::unary;
+use crate::messages::{responses, unary};
 use crate::shared::Shared;
 use api::etcdserverpb::auth_server::Auth as _;
 use api::etcdserverpb::cluster_server::Cluster as _;
@@ -41,14 +41,14 @@ use api::methods::Rpc;
 use api::quorate::attribution::v1::attribution_server::Attribution as _;
 use api::quorate::console::v1::console_server::{Console as _, ConsoleServer};
 use api::quorate::sites::v1::sites_server::Sites as _;
-use api::v3electionpb::election_server::{Election as _, ElectionServer};
+use api::v3electionpb::election_server::Election as _;
 use api::v3lockpb::lock_server::Lock as _;
 use http::{Request, Response};
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock};
 use tonic::body::Body;
-use tonic_health::pb::health_server::{Health as _, HealthServer};
+use tonic_health::pb::health_server::Health as _;
 use tower::Service;
 use tower::util::BoxCloneSyncService;
 
@@ -96,6 +96,19 @@ macro_rules! metered {
         Box::pin(async move {
             match unary::read($request) {
                 Ok((request, _charge)) => service.$method(request, &memory).await,
+                Err(status) => unary::error_response(status),
+            }
+        })
+    }};
+}
+
+/// Handles a call whose stream of responses can be idle for ever.
+macro_rules! subscription {
+    ($service:expr, $request:ident, $method:ident) => {{
+        let service = Arc::clone(&$service);
+        Box::pin(async move {
+            match unary::read($request) {
+                Ok((request, _charge)) => responses::write(service.$method(request).await),
                 Err(status) => unary::error_response(status),
             }
         })
@@ -204,7 +217,7 @@ impl Services {
             Rpc::Campaign => self.call_campaign(request),
             Rpc::Proclaim => unary!(self.election, request, proclaim),
             Rpc::Leader => unary!(self.election, request, leader),
-            Rpc::Observe => streaming!(self.election, request, ElectionServer),
+            Rpc::Observe => subscription!(self.election, request, observe),
             Rpc::Resign => unary!(self.election, request, resign),
             Rpc::ConsoleOverview => Box::pin(Arc::clone(&self.console).handle_overview(request)),
             Rpc::ConsoleTree => unary!(self.console, request, tree),
@@ -228,7 +241,7 @@ impl Services {
             Rpc::SitePromote => unary!(self.sites, request, promote),
             Rpc::HealthCheck => unary!(self.health, request, check),
             Rpc::HealthList => unary!(self.health, request, list),
-            Rpc::HealthWatch => streaming!(self.health, request, HealthServer),
+            Rpc::HealthWatch => subscription!(self.health, request, watch),
             Rpc::Reflect => self.reflect(0, request),
             Rpc::ReflectAlpha => self.reflect(1, request),
             // The tests of the table fail for a row that ends up here.
