@@ -7,6 +7,7 @@ mod encoder;
 pub(crate) mod error;
 mod frame_buffer;
 mod layout;
+mod lost_parts;
 mod message_bytes;
 mod messages;
 mod metadata;

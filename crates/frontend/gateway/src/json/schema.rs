@@ -4,7 +4,7 @@ use super::encoder::JsonEncoder;
 use super::error::malformed;
 use super::layout::Layout;
 use super::message_bytes::MessageBytes;
-use super::{spellings, unknown_names};
+use super::{lost_parts, spellings, unknown_names};
 use api::methods::{Effect, Rpc};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor};
@@ -50,6 +50,9 @@ impl Schema {
     pub fn decode_request(&self, json: &[u8]) -> Result<Vec<u8>, Status> {
         if json.iter().all(u8::is_ascii_whitespace) {
             return Ok(Vec::new());
+        }
+        if self.is_write {
+            lost_parts::check(&self.request, json).map_err(malformed)?;
         }
         let options = DeserializeOptions::new().deny_unknown_fields(self.is_write);
         let text = || serde_json::Deserializer::from_slice(json);

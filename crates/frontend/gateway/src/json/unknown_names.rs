@@ -62,6 +62,7 @@ const SYNONYMS: &[(&str, &[&str])] = &[
 ];
 /// Names that ask for a condition, which only a transaction can have.
 const CONDITIONS: &[&str] = &["compare", "compares", "prevvalue", "previndex", "prevexist"];
+const MISPLACED_CONDITION: &str = "a condition belongs in \"compare\" of a transaction";
 
 /// What the sender of an unknown name may have meant.
 enum Intent {
@@ -143,18 +144,30 @@ impl Walk {
             Intent::Spelling(field) if given(field) != Some(value) => {
                 Some(format!("did you mean {:?}?", field.name()))
             }
+            // `"prevExist": false` is a condition too.
+            Intent::Condition if value.is_boolean() => Some(MISPLACED_CONDITION.into()),
             _ if is_default(value) => None,
             Intent::Synonym(field) if given(field).is_none_or(is_default) => {
                 Some(format!("did you mean {:?}?", field.name()))
             }
             Intent::Nested(field) => Some(format!("it belongs inside {:?}", field.name())),
-            Intent::Condition => Some("a condition belongs in \"compare\" of a transaction".into()),
+            Intent::Condition => Some(MISPLACED_CONDITION.into()),
             Intent::Spelling(_) | Intent::Synonym(_) => None,
         });
         let lacks = |field: &FieldDescriptor| given(field).is_none_or(is_default);
         let advice = advice.or_else(|| {
             let field = guarding_field(descriptor, name, value).filter(lacks)?;
             Some(format!("did you mean {:?}?", field.name()))
+        });
+        let is_repetition = intents.iter().any(|intent| match intent {
+            Intent::Spelling(field) | Intent::Synonym(field) => given(field) == Some(value),
+            Intent::Nested(_) | Intent::Condition => false,
+        });
+        let advice = advice.or_else(|| match descriptor.name() {
+            _ if is_repetition || is_default(value) => None,
+            // It would otherwise compare with zero.
+            "Compare" => Some("a comparison would have another meaning without it".into()),
+            _ => has_comparison(name, value).then(|| MISPLACED_CONDITION.into()),
         });
         advice.map_or(Ok(()), |advice| {
             Err(format!(
@@ -180,7 +193,19 @@ fn guarding_field(descriptor: &MessageDescriptor, name: &str, value: &Value) -> 
     })
 }
 
-fn find(descriptor: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {
+/// Returns whether a value is, or lists, a comparison. An object with only a key and a version can be a client's record.
+fn has_comparison(name: &str, value: &Value) -> bool {
+    let is_comparison = |value: &Value| {
+        let has = |field: &str| value.get(field).is_some();
+        has("key") && (has("target") || has("result") || is_synonym(name, "compare"))
+    };
+    is_comparison(value)
+        || value
+            .as_array()
+            .is_some_and(|items| items.iter().any(is_comparison))
+}
+
+pub(super) fn find(descriptor: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {
     descriptor
         .get_field_by_json_name(name)
         .or_else(|| descriptor.get_field_by_name(name))
@@ -399,6 +424,18 @@ mod tests {
                 Rpc::UserChangePassword,
                 json!({"newpass": "secret"}),
                 r#""password"?"#,
+            ),
+            (Rpc::Txn, json!({"compare": [{"rev": "7"}]}), "another meaning"),
+            (Rpc::Put, json!({"prevExist": false}), "transaction"),
+            (
+                Rpc::Put,
+                json!({"if": [{"key": "YQ==", "version": 1}]}),
+                "transaction",
+            ),
+            (
+                Rpc::Put,
+                json!({"comapre": [{"key": "YQ==", "target": "MOD"}]}),
+                "transaction",
             ),
             (Rpc::Put, json!({"ID": 7}), r#""lease"?"#),
             (Rpc::Put, json!({"lease_id": 7}), r#""lease"?"#),
