@@ -344,13 +344,13 @@ impl peer::Requests for PeerRequestHandler {
         })
     }
 
-    async fn join(&self, request: JoinRequest, needs_proof: bool) -> JoinResponse {
+    async fn join(&self, request: JoinRequest, needs_proof: bool) -> Result<JoinResponse, String> {
         match (self.get(), &self.joins) {
             (Some(node), Some(joins)) => joins.handle(&node, request, needs_proof).await,
-            (Some(node), None) if node.is_leader() => JoinResponse::Wait(
-                "the leader runs without --target-voters; set it on every member".to_owned(),
-            ),
-            _ => JoinResponse::NotLeader,
+            (Some(node), None) if node.is_leader() => {
+                Err("the leader runs without --target-voters; set it on every member".to_owned())
+            }
+            _ => Ok(JoinResponse::NotLeader),
         }
     }
 

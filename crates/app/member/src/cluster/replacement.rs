@@ -50,10 +50,16 @@ impl JoinHandler {
         })
     }
 
-    /// Handles a request to `node`. With `needs_proof`, a new process must be the successor of a member.
-    pub async fn handle(&self, node: &Handle, request: JoinRequest, needs_proof: bool) -> JoinResponse {
+    /// Handles a request to `node`. With `needs_proof`, a new process must be the successor of a member. The error says
+    /// why the sender is rejected.
+    pub async fn handle(
+        &self,
+        node: &Handle,
+        request: JoinRequest,
+        needs_proof: bool,
+    ) -> Result<JoinResponse, String> {
         let result = match request {
-            JoinRequest::Promote(_) if !node.is_leader() => return JoinResponse::NotLeader,
+            JoinRequest::Promote(_) if !node.is_leader() => return Ok(JoinResponse::NotLeader),
             JoinRequest::Promote(id) => self.replacer.promote(MemberId(id)).await,
             JoinRequest::Admit {
                 token,
@@ -63,20 +69,20 @@ impl JoinHandler {
                 // A follower checks too, so that it knows a successor if it becomes the leader.
                 let checked = match needs_proof || node.is_leader() {
                     true => self.check(node, &token, (&peer_urls, nonce), needs_proof).await,
-                    false => return JoinResponse::NotLeader,
+                    false => return Ok(JoinResponse::NotLeader),
                 };
                 match checked {
-                    _ if !node.is_leader() => return JoinResponse::NotLeader,
-                    Err(reason) => return JoinResponse::Wait(reason),
+                    _ if !node.is_leader() => return Ok(JoinResponse::NotLeader),
+                    Err(reason) => return Err(reason),
                     Ok(()) => self.replacer.admit(&peer_urls).await,
                 }
             }
         };
-        match result {
+        Ok(match result {
             Ok(Ok(member)) => JoinResponse::Accepted(member.0),
             Ok(Err(reason)) => JoinResponse::Wait(reason.to_string()),
             Err(error) => JoinResponse::Wait(error.to_string()),
-        }
+        })
     }
 
     /// Checks a process that asks to join, by its peer URLs and its nonce. Returns the reason why it must wait.

@@ -42,9 +42,9 @@ pub trait Requests: Send + Sync + 'static {
     ) -> Result<pb::MemberPromoteResponse, Rejection>;
 
     /// Handles a request of automatic member replacement. With `needs_proof`, only the successor of a member at that
-    /// member's listed URLs may be admitted.
-    async fn join(&self, _request: JoinRequest, _needs_proof: bool) -> JoinResponse {
-        JoinResponse::NotLeader
+    /// member's listed URLs may be admitted. The error says why the sender is rejected.
+    async fn join(&self, _request: JoinRequest, _needs_proof: bool) -> Result<JoinResponse, String> {
+        Ok(JoinResponse::NotLeader)
     }
 
     /// Returns the hash of this member's keys at a revision.

@@ -182,20 +182,24 @@ pub(crate) async fn serve_without_member(
     incoming.for_each_concurrent(CONNECTIONS_MAX, serve).await;
 }
 
-/// Handles `POST /members/join`.
+/// Handles `POST /members/join`. Calls `record` with the reason if the sender is rejected.
 pub(crate) async fn respond(
     request: Request<Incoming>,
     requests: &dyn Requests,
     demand: Demand,
     standing: Standing,
+    record: impl FnOnce(&str),
 ) -> Response<Full<Bytes>> {
     let body = read_body(request, REQUEST_BYTES_MAX).await;
-    match body.and_then(|body| serde_json::from_slice(&body).ok()) {
-        Some(request @ JoinRequest::Admit { .. }) => {
-            json(&requests.join(request, demand != Demand::Nobody).await)
-        }
-        Some(request) if standing == Standing::Member => json(&requests.join(request, false).await),
-        Some(_) => json(&JoinResponse::Wait(UNPROVEN.to_owned())),
-        None => text(StatusCode::BAD_REQUEST, "invalid join request\n"),
-    }
+    let result = match body.and_then(|body| serde_json::from_slice(&body).ok()) {
+        Some(request @ JoinRequest::Admit { .. }) => requests.join(request, demand != Demand::Nobody).await,
+        Some(request) if standing == Standing::Member => requests.join(request, false).await,
+        Some(_) => Err(UNPROVEN.to_owned()),
+        None => return text(StatusCode::BAD_REQUEST, "invalid join request\n"),
+    };
+    json(
+        &result
+            .inspect_err(|reason| record(reason))
+            .unwrap_or_else(JoinResponse::Wait),
+    )
 }

@@ -75,6 +75,14 @@ impl Service {
         }
     }
 
+    /// Records that a request on this connection was rejected.
+    pub(super) fn record(&self, connection: Option<&ConnectionHandle>, reason: &str) {
+        let address = connection.map_or("", ConnectionHandle::remote_addr);
+        self.shared
+            .rejections
+            .record_connection(Port::Peer, address, reason);
+    }
+
     /// Returns the response to a stranger. A member of another cluster and a removed one learn that instead.
     pub(super) fn refuse(&self, request: &Request<Incoming>, is_grpc: bool) -> Response<Body> {
         let (shared, headers) = (&self.shared, request.headers());
@@ -90,14 +98,12 @@ impl Service {
             // Not 403, by which etcd concludes that it was removed.
             _ => (StatusCode::UNAUTHORIZED, UNPROVEN),
         };
-        let connection = request.extensions().get::<ConnectionHandle>();
-        let address = connection.map_or("", ConnectionHandle::remote_addr);
         let metadata = MetadataMap::from_headers(headers.clone());
         let mismatch = headers
             .contains_key(TO)
             .then(|| shared.identity.check(&metadata).err());
         let logged = mismatch.iter().flatten().next().map_or(reason, Status::message);
-        shared.rejections.record_connection(Port::Peer, address, logged);
+        self.record(request.extensions().get(), logged);
         if !is_grpc {
             return text(status, format!("{reason}\n")).map(Body::new);
         }

@@ -58,7 +58,9 @@ impl Router {
         let cluster = self.service.shared.identity.cluster;
         // Browsers add this header to every POST, and members never do.
         if !is_grpc && request.headers().contains_key(ORIGIN) {
-            let response = http::text(StatusCode::FORBIDDEN, "web pages cannot use peer URLs\n");
+            let reason = "web pages cannot use peer URLs";
+            self.service.record(request.extensions().get(), reason);
+            let response = http::text(StatusCode::FORBIDDEN, format!("{reason}\n"));
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
         let path = request.uri().path();
@@ -117,7 +119,9 @@ impl Router {
         let cluster = self.service.shared.identity.cluster;
         if request.method() == Method::POST && request.uri().path() == join::JOIN_PATH {
             let Service { shared, requests } = &self.service;
-            let response = join::respond(request, &**requests, shared.demand(), standing).await;
+            let connection = request.extensions().get().cloned();
+            let record = |reason: &str| self.service.record(connection.as_ref(), reason);
+            let response = join::respond(request, &**requests, shared.demand(), standing, record).await;
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
         let path = request.uri().path();

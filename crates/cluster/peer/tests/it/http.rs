@@ -47,6 +47,23 @@ async fn etcd_http_endpoints_share_the_port_with_grpc() {
     assert!(raw(&a.url, "GET /health").await.starts_with("HTTP/1.1 503 "));
 }
 
+/// Fault: a handler rejects a request by itself, and leaves no trace.
+#[tokio::test]
+async fn rejected_joins_and_web_pages_are_recorded() {
+    let (a, b) = (Node::start(1).await, Node::start(2).await);
+    let (sender, logged) = std::sync::mpsc::channel();
+    for node in [&a, &b] {
+        let sender = sender.clone();
+        node.rejections
+            .observe(move |it| sender.send(it.description).expect("a receiver"));
+    }
+    let response = peer::request_join(&Plain, None, &a.url, &peer::JoinRequest::Promote(7)).await;
+    assert!(matches!(response, Ok(peer::JoinResponse::Wait(reason)) if reason == "wrong token"));
+    assert!(logged.try_recv().expect("a record").contains("wrong token"));
+    raw(&b.url, "GET /version HTTP/1.1\r\nOrigin: http://a\r\nX-Rest:").await;
+    assert!(logged.try_recv().expect("a record").contains("web pages"));
+}
+
 /// A web page that rebinds its name to a member can send HTTP/1 requests with any header, but not HTTP/2 without TLS.
 #[tokio::test]
 async fn grpc_needs_http2() {

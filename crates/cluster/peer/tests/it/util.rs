@@ -136,6 +136,10 @@ pub struct FakeRequests {
 
 #[tonic::async_trait]
 impl Requests for FakeRequests {
+    async fn join(&self, _: peer::JoinRequest, _: bool) -> Result<peer::JoinResponse, String> {
+        Err("wrong token".to_owned())
+    }
+
     async fn keep_alives(&self, ids: Vec<i64>) -> Result<Vec<i64>, Rejection> {
         match ids[0] {
             404 => Err(Rejection::LeaseNotFound),
@@ -353,6 +357,7 @@ pub struct Node {
     pub requests: Arc<FakeRequests>,
     pub network: Arc<Network>,
     pub dir: TempDir,
+    pub rejections: Arc<::rejections::Rejections>,
 }
 
 impl Node {
@@ -392,6 +397,7 @@ impl Node {
     ) -> Self {
         let id = MemberId(id);
         let dir = tempfile::tempdir().expect("tempdir");
+        let rejections = Arc::default();
         let peers = Peers::new(Options {
             authenticator: None,
             identity: Identity {
@@ -406,7 +412,7 @@ impl Node {
             request_timeout: Duration::from_millis(500),
             message_bytes_max: 16 << 20,
             connections_max: 256,
-            rejections: Default::default(),
+            rejections: Arc::clone(&rejections),
             snapshot_rate: 0,
             registry: prometheus::Registry::new(),
         })
@@ -424,6 +430,7 @@ impl Node {
             requests,
             network,
             dir,
+            rejections,
         }
     }
 
