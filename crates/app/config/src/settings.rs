@@ -79,7 +79,7 @@ impl Settings {
         };
         for (name, value) in arguments.flags {
             let result = match flag::find(&name) {
-                Some(flag) => settings.set(flag, &value),
+                Some(flag) => settings.set_argument(flag, &value),
                 // Only etcd 3.5 has the flag, and it then runs no member.
                 None if name == "proxy" && value != "off" => Err(
                     "Quorate has no proxy for the v2 API; use quorate grpc-proxy or quorate gateway".into(),
@@ -105,6 +105,23 @@ impl Settings {
             settings.arguments.push(name);
         }
         Ok((settings, arguments.words))
+    }
+
+    /// A script's unset variable can empty a flag that has asked for a protection. Any other value replaces it on purpose.
+    fn set_argument(&mut self, flag: &'static Flag, value: &str) -> Result<(), String> {
+        let earlier = self.values.get(flag.name).filter(|_| value.is_empty());
+        if let Some(earlier) = earlier.filter(|earlier| crate::protection::is_asked(flag, earlier)) {
+            self.ignored_values.push(Ignored {
+                flag: Some(flag.name),
+                value: earlier.clone(),
+                source: Source::Unknown(format!("--{} is given again with an empty value", flag.name)),
+            });
+        } else if !value.is_empty() {
+            self.ignored_values.retain(|ignored| {
+                ignored.flag != Some(flag.name) || !crate::protection::is_asked(flag, &ignored.value)
+            });
+        }
+        self.set(flag, value)
     }
 
     /// Adds `ETCD_…` variables. A flag that the command line sets must not be set again here.

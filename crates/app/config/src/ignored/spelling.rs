@@ -9,6 +9,7 @@ const TLS_NAMES: &[(&[&str], &str, &str)] = &[
     (
         &[
             "cafile",
+            "clientca",
             "clientcafile",
             "trustedca",
             "trustedcacert",

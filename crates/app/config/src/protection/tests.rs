@@ -44,6 +44,16 @@ fn file(keys: &str) -> String {
     )
 }
 
+/// Fault: the member starts without its CA, and accepts clients without a certificate.
+#[test]
+fn a_ca_is_not_lost_to_an_empty_flag_or_a_short_name() {
+    let emptied = format!("{HTTPS} --trusted-ca-file=ca --trusted-ca-file=");
+    refuses("", &emptied, "empty value");
+    starts("", &format!("{emptied} --trusted-ca-file=other"));
+    refuses("", &format!("{HTTPS} ETCD_CLIENT_CA=ca"), "security setting");
+    starts("", &format!("{HTTPS} --trusted-ca-file=ca ETCD_CLIENT_CA=ca"));
+}
+
 /// Tries every combination against a model of who can connect.
 #[test]
 fn a_member_that_starts_admits_no_stranger_and_one_that_is_refused_would() {
@@ -130,7 +140,10 @@ fn each_refusal_names_the_settings_and_the_fix() {
     assert!(
         starts(
             "",
-            &format!("{HTTPS} --cert-file= --key-file= --auto-tls --trusted-ca-file=a --client-cert-auth")
+            &format!(
+                "--listen-client-urls=https://0.0.0.0:1 --advertise-client-urls=https://a:1 \
+                 --auto-tls --trusted-ca-file=a --client-cert-auth"
+            )
         )
         .security
         .client

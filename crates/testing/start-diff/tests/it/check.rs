@@ -40,7 +40,10 @@ fn check(case: &Case, files: &[(&str, &[u8])], flags: &[&str]) -> (bool, String)
         "--advertise-client-urls=http://{plain}",
         "--initial-advertise-peer-urls=https://{peer}",
     ];
+    // An empty flag removes that of the case, because a member refuses to lose a protection to it.
+    let is_emptied = |flag: &str| flags.iter().any(|it| it.ends_with('=') && flag.starts_with(it));
     let all = (case.flags.iter().map(String::as_str))
+        .filter(|flag| !is_emptied(flag))
         .chain(common)
         .chain(flags.iter().copied());
     let before = tree(dir.path());
