@@ -270,6 +270,9 @@ tolerations: {{ toYaml . | nindent 2 }}
 {{- if and .Values.tls.client.enabled (not .Values.tls.client.existingSecret) (not .Values.tls.certManager.enabled) }}
 {{- fail "tls.client needs an existingSecret, or tls.certManager.enabled" }}
 {{- end }}
+{{- if and .Values.tls.client.requireClientCertificate (not .Values.tls.client.enabled) }}
+{{- fail "tls.client.requireClientCertificate would have no effect; set tls.client.enabled=true, or remove it" }}
+{{- end }}
 {{- $live := include "quorate.live" . | fromJson }}
 {{- $isUnset := not (kindIs "bool" .Values.auth.enabled) }}
 {{- $hasPassword := include "quorate.hasPassword" . }}
