@@ -47,8 +47,13 @@ pub fn check(config: &Config, report: &mut Report) {
         }
         Some(server)
     };
-    let _clients = server("client", client, client_urls.iter().any(|urls| any_tls(urls)));
+    let clients = server("client", client, client_urls.iter().any(|urls| any_tls(urls)));
     let peers = server("peer", peer, any_tls(&config.listen_peer));
+    check_client_urls(
+        config,
+        client.certificate.as_ref().filter(|_| clients.is_some()),
+        report,
+    );
     // The same error would be reported twice.
     let has_failed = peers.is_none() && peer.certificate.is_some() && any_tls(&config.listen_peer);
     let is_generated = config.security.peer.auto && peer.certificate.is_none();
@@ -67,6 +72,39 @@ pub fn check(config: &Config, report: &mut Report) {
         }
     }
     check_dates(report);
+}
+
+/// Warns of advertised URLs at which a client that verifies this member fails. A proxy in front of it may make them work.
+fn check_client_urls(config: &Config, certificate: Option<&tls::KeyPairPaths>, report: &mut Report) {
+    for url in &config.advertise_client {
+        let listeners = config.listen_client.iter().chain(&config.listen_client_http);
+        let at_port = Vec::from_iter(listeners.filter(|listener| listener.port == url.port));
+        if at_port.is_empty() || url.port == 0 || !at_port.iter().all(|it| it.scheme.is_tls()) {
+            continue;
+        }
+        if !url.scheme.is_tls() {
+            report.warn(format!(
+                "clients are told to use {url}, but that port needs TLS; advertise it with https"
+            ));
+        } else if let Some(Err(error)) = certificate.map(|pair| verify_as_client(pair, &url.host)) {
+            report.warn(format!(
+                "a client that trusts this member's CA rejects it at {url}: {error:#}"
+            ));
+        }
+    }
+}
+
+/// Trusts the certificate itself, because only clients know its CA. That leaves its names and purposes.
+fn verify_as_client(pair: &tls::KeyPairPaths, host: &str) -> anyhow::Result<()> {
+    let server = tls::Server::new(tls::Options {
+        certificate: Some(pair.clone()),
+        ..tls::Options::default()
+    })?;
+    let client = tls::Client::new(tls::Options {
+        trusted_ca: Some(pair.certificate.clone()),
+        ..tls::Options::default()
+    })?;
+    handshake(&server, &client, host)
 }
 
 /// Connects the member's outgoing side to its incoming one, so that both certificates are verified.

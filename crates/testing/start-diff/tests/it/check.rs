@@ -33,7 +33,8 @@ fn check(case: &Case, files: &[(&str, &[u8])], flags: &[&str]) -> (bool, String)
         let replace = |flag: String, (name, port): &(&str, TcpListener)| {
             flag.replace(name, &port.local_addr().unwrap().to_string())
         };
-        ports.iter().fold(flag.to_owned(), replace)
+        let client_port = ports[1].1.local_addr().unwrap().port().to_string();
+        ports.iter().fold(flag.replace("{port}", &client_port), replace)
     };
     let common = [
         "--data-dir=data",
@@ -109,6 +110,16 @@ fn each_obstacle_is_named() {
             &[],
             "--initial-advertise-peer-urls=https://other.example:1",
             "rejects this one",
+        ),
+        (
+            &[],
+            "--advertise-client-urls=https://other.example:{port}",
+            "rejects it at",
+        ),
+        (
+            &[],
+            "--advertise-client-urls=http://{client}",
+            "that port needs TLS",
         ),
         (&[("data", b"")], "--pre-vote", "is a file, not a directory"),
         (
