@@ -22,7 +22,7 @@ import { watch } from '../watch.js';
 import { watcherList } from '../watchers.js';
 
 /**
- * The edited text of the open key, with the revision that it is based on: `{ editor, revision, runner }`. It outlasts
+ * The edited text of the open key, with the version that it is based on: `{ editor, revision, lease, runner }`. It outlasts
  * the panel, which is closed when a login ends.
  */
 let draft = null;
@@ -123,7 +123,7 @@ export function keyPanel(key, onChanged) {
   function startEdit(kv, decoded) {
     hasEdited = true;
     const editor = textEditor(decode(kv.value) ?? '', decoded?.format);
-    draft = { editor, revision: kv.mod_revision, runner: changeRunner('saved') };
+    draft = { editor, revision: kv.mod_revision, lease: kv.lease, runner: changeRunner('saved') };
     redraw();
   }
 
@@ -210,8 +210,10 @@ export function keyPanel(key, onChanged) {
   function conflictView(kv) {
     const keepMine = () => {
       draft.revision = kv?.mod_revision ?? '0';
+      draft.lease ||= kv?.lease;
       save(true);
     };
+    const refusal = !kv && draft.lease && 'The key had a lease, as locks and registrations do. Restoring it could block a lock for good.';
     const what = kv ? `changed to revision ${count(kv.mod_revision)}` : 'deleted';
     return h(
       'div',
@@ -219,7 +221,8 @@ export function keyPanel(key, onChanged) {
       h('p', { class: 'notice-title' }, `Not saved: the key was ${what} while you were editing it`),
       h('p', {}, 'Your text, compared with the new value:'),
       diffView(decode(kv?.value) ?? '(binary)', draft.editor.text()),
-      h('div', { class: 'actions' }, button('Save my text anyway', keepMine), button('Discard my text', discardDraft)),
+      refusal && h('p', {}, refusal),
+      h('div', { class: 'actions' }, !refusal && button('Save my text anyway', keepMine), button('Discard my text', discardDraft)),
     );
   }
 

@@ -56,6 +56,34 @@ async fn changes_of_others_are_not_overwritten() {
     );
 }
 
+/// Fault: the editor brings back a released lock without its lease, which blocks that lock for good.
+#[needs(chromium)]
+#[tokio::test(flavor = "multi_thread")]
+async fn the_editor_revives_no_key_that_had_a_lease() {
+    let browser = Browser::start().expect("Chromium is installed");
+    let cluster = Cluster::start(1).await;
+    let mut client = cluster.client().await;
+    let lease = client.lease_grant(600, None).await.unwrap().id();
+    let leased = PutOptions::new().with_lease(lease);
+    client.put("deploy/1", "host-a", Some(leased)).await.unwrap();
+    let mut tab = browser.tab().await;
+    tab.open(&address(&cluster.members[0], "keys/deploy/1")).await;
+    tab.click("header label", "Editing").await;
+    tab.click("button", "Edit").await;
+    tab.fill("textarea", "host-b").await;
+    client.lease_revoke(lease).await.unwrap();
+    tab.click("button", "Save").await;
+    tab.wait_for_text("The key had a lease").await;
+    wait_for_all(
+        &mut tab,
+        ".notice[role=alert] .actions button",
+        &["Discard my text"],
+    )
+    .await;
+    assert_eq!(client.get("deploy/1", None).await.unwrap().count(), 0);
+    assert_eq!(tab.errors, Vec::<String>::new());
+}
+
 /// Fault: the editor changes bytes that the user has not, loses an edit, or breaks JSON without a warning.
 #[needs(chromium)]
 #[tokio::test(flavor = "multi_thread")]
