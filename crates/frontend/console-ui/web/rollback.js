@@ -112,7 +112,7 @@ function changeName(change) {
  */
 export function rollback(prefix, revision, last) {
   const target = revision > 1n ? revision : 1n;
-  const request = last ? { prefix, change: `${target + 1n}-${last}` } : { prefix, to_revision: String(target) };
+  const request = last ? { prefix, change: `${target + 1n}-${last}`, exact: true } : { prefix, to_revision: String(target) };
   const note = last
     ? `This undoes the changes after revision ${count(target)} up to revision ${count(last)}, and keeps later changes.`
     : `These keys return to revision ${count(target)}, which undoes every later change.`;

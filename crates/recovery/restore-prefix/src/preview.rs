@@ -128,6 +128,7 @@ fn compare(
     match (request.change.as_str(), request.to_revision, request.delete_all) {
         (named, 0, false) => {
             let named: Revisions = named.parse().map_err(RollbackError::Request)?;
+            let named = if request.exact { named.exact() } else { named };
             let found = Change::read(cluster, &named, &request.prefix, limits.temp_dir)?;
             range = found.range.clone();
             response.message = found.message.clone();

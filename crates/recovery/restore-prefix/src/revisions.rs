@@ -11,6 +11,7 @@ pub struct Revisions {
     /// The first and last revision of each span, in order. No two spans touch.
     spans: Vec<(i64, i64)>,
     is_abridged: bool,
+    is_exact: bool,
 }
 
 impl Revisions {
@@ -43,10 +44,23 @@ impl Revisions {
         }
     }
 
+    /// Returns a set that stands only for its own revisions, and not for the whole changes that contain them.
+    pub(crate) fn exact(self) -> Revisions {
+        Revisions {
+            is_exact: !self.is_abridged,
+            ..self
+        }
+    }
+
+    pub(crate) fn is_exact(&self) -> bool {
+        self.is_exact
+    }
+
     /// Returns the same revisions as an ordinary list.
     pub(crate) fn in_full(&self) -> Revisions {
         Revisions {
             is_abridged: false,
+            is_exact: false,
             ..self.clone()
         }
     }

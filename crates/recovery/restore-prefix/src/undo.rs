@@ -207,7 +207,8 @@ impl Extent {
         let mut described = Revisions::default();
         // The last one first, so that a mistyped list fails at once.
         let last = named.bounds().map(|bounds| *bounds.end());
-        for revision in last.into_iter().chain(named.iter()) {
+        let widened = last.into_iter().chain(named.iter());
+        for revision in widened.take_while(|_| !named.is_exact()) {
             if described.contains(revision) {
                 continue;
             }

@@ -212,3 +212,34 @@ async fn an_undo_reaches_no_further_than_it_says() {
     }
     assert_eq!(tab.errors, Vec::<String>::new());
 }
+
+/// Fault: the rollback of a comparison undoes a whole import, although only a part of it lies between the revisions.
+#[needs(chromium)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_comparison_undoes_only_its_part_of_an_import() {
+    let browser = Browser::start().expect("Chromium is installed");
+    let cluster = Cluster::start(1).await;
+    let mut client = cluster.client().await;
+    let file = cluster.dir().join("app.env");
+    std::fs::write(&file, "a=1\nb=1\nc=1\nd=1\ne=1\nf=1\n").unwrap();
+    // Revisions 2 to 4 have two keys each.
+    let import = [
+        "import",
+        file.to_str().unwrap(),
+        "--prefix=app/",
+        "--max-txn-ops=3",
+    ];
+    crate::ctl::quoratectl(&cluster.endpoints()).ok(&import);
+    let mut tab = browser.tab().await;
+    tab.open(&address(&cluster.members[0], "keys/app/*")).await;
+    tab.click("header label", "Editing").await;
+    tab.click("button", "Compare revisions").await;
+    tab.fill(".inline-form input[required]", "2").await;
+    tab.fill(".inline-form input[placeholder]", "3").await;
+    tab.click("button", "Roll back…").await;
+    confirm(&mut tab, "Roll back 2 keys").await;
+    for (key, left) in [("app/", 4), ("app/c", 0), ("app/d", 0)] {
+        assert_eq!(count(&mut client, key).await, left, "{key}");
+    }
+    assert_eq!(tab.errors, Vec::<String>::new());
+}
