@@ -78,7 +78,10 @@ impl List {
             _ => {}
         }
         match origin {
-            Origin::Etcd => etcd(kv, builder),
+            Origin::Etcd => {
+                self.keys.add(kv["key"].as_str().unwrap_or_default());
+                etcd(kv, builder)
+            }
             Origin::Consul => consul(kv, builder),
             Origin::Text => self.text(record, builder),
         }
@@ -107,7 +110,12 @@ impl List {
 
     /// Fails for a list without keys, and for one that may be etcd's or Consul's without the fields that say so.
     pub(crate) fn finish(self, builder: &Builder<'_>) -> Result<()> {
-        if !self.has_other_fields && (self.keys.are_base64() || self.values.are_base64()) {
+        let is_doubtful = match self.origin {
+            // The revisions stay when jq decodes the list, and a word such as "test" can be decoded again.
+            Some(Origin::Etcd) => !self.keys.has_base64,
+            _ => !self.has_other_fields && (self.keys.are_base64() || self.values.are_base64()),
+        };
+        if is_doubtful {
             return Err(Error::other(
                 "the entries could be text or base64. If keys and values are base64, write {\"kvs\": [...]} around the list. \
                  If only the values are, add \"flags\": 0 to each entry. If they are text, write {\"KEY\": \"VALUE\", ...}",

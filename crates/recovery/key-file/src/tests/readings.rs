@@ -73,6 +73,10 @@ fn the_other_fields_of_a_list_say_what_is_base64() {
         ),
         (r#"[{"key": "a", "value": "x", "value": "y"}]"#, "occurs twice"),
         (r#"[{"key": "cC9h", "mod_revision": 2}]"#, "--keys-only"),
+        (
+            r#"[{"key": "/app/db/port", "mod_revision": 2, "value": "5432"}]"#,
+            "text or base64",
+        ),
         (r#"[{"key": "a"}]"#, "--as-key"),
         (r#"[{"name": "a", "value": "x"}]"#, "--as-key"),
     ] {
