@@ -99,6 +99,9 @@ fn unquoted<'a>(text: &'a str, state: &mut State) -> &'a str {
             state.warn(Concern::Ambiguity, CONTINUED);
         }
     }
+    if slips::has_odd_end(value) {
+        state.warn(Concern::Ambiguity, slips::ODD_SPACE);
+    }
     if value.starts_with('`') {
         state.warn(Concern::Ambiguity, BACKTICKS);
     }

@@ -4,7 +4,7 @@ use crate::options::Options;
 use std::io::{BufRead, Error, Result};
 
 pub(crate) const NOT_UTF8: &str = "the text is not UTF-8; save the file as UTF-8";
-const BEGINNING_BYTES: usize = 1024;
+pub(crate) const BEGINNING_BYTES: usize = 1024;
 
 /// Lines without their ends, which are LF, CRLF or CR.
 pub(crate) struct Lines<'a> {

@@ -86,6 +86,8 @@ fn ambiguity(line: &str, name: &str, separator: Option<char>) -> Option<&'static
     let is_markup = is_bare && (name.starts_with(['<', '{', '[', '"']) || ["-", "export"].contains(&name));
     if has_full_width_separator(line) {
         Some(FULL_WIDTH)
+    } else if is_bare && name.contains(slips::is_odd_space) {
+        Some(slips::ODD_SPACE)
     } else if name.starts_with(';') || name.starts_with("//") || (is_bare && name.starts_with("/*")) {
         Some(NO_COMMENT)
     } else {
@@ -94,7 +96,7 @@ fn ambiguity(line: &str, name: &str, separator: Option<char>) -> Option<&'static
 }
 
 /// Adds the lines that follow a backslash.
-fn join(mut part: Vec<u8>, lines: &mut Lines<'_>, state: &State) -> Result<Vec<u8>> {
+fn join(mut part: Vec<u8>, lines: &mut Lines<'_>, state: &mut State) -> Result<Vec<u8>> {
     let mut line = Vec::new();
     loop {
         line.extend_from_slice(part.trim_ascii_start());
@@ -104,6 +106,13 @@ fn join(mut part: Vec<u8>, lines: &mut Lines<'_>, state: &State) -> Result<Vec<u
         }
         line.pop();
         part = lines.line()?.unwrap_or_default();
+        // A full-width space can be the indentation of Chinese prose.
+        let is_odd = |c| slips::is_odd_space(c) && c != '\u{3000}';
+        if String::from_utf8_lossy(part.trim_ascii_start()).starts_with(is_odd) {
+            let entry = std::mem::replace(&mut state.line, lines.number);
+            state.warn(Concern::Ambiguity, slips::ODD_SPACE);
+            state.line = entry;
+        }
     }
 }
 

@@ -1,9 +1,9 @@
 //! What web pages, input methods and git leave in a file. Imports and a member's configuration file share this check.
 //!
-//! It looks only at the beginning of a line, up to the value, where these characters are never meant as text.
+//! It looks only where these characters are never meant as text: up to the value, and at the edges of an unquoted one.
 
 use crate::format::is_word;
-use crate::lines::beginnings;
+use crate::lines::{BEGINNING_BYTES, beginnings};
 use std::io::BufRead;
 use std::ops::RangeInclusive;
 
@@ -44,6 +44,37 @@ pub(crate) fn in_line(line: &str) -> Option<&'static str> {
     (has_odd_gap && is_entry).then_some(ODD_SPACE)
 }
 
+/// Returns whether an odd space ends an unquoted value, or keeps a `#` from starting a comment.
+pub(crate) fn has_odd_end(value: &str) -> bool {
+    value.split('#').any(|part| part.ends_with(is_odd_space))
+}
+
+/// Returns the slip in a line of YAML whose odd space is outside quotes and comments, where an ordinary one would be no text.
+fn in_yaml_value(line: &str) -> Option<&'static str> {
+    // The last character that is not blank, and the blanks since.
+    let (mut last, mut has_gap, mut is_odd) = (':', true, false);
+    let (mut quote, mut is_flow) = (None, false);
+    let mut rest = line.chars();
+    while let Some(c) = rest.next() {
+        match (quote, c) {
+            (Some('"'), '\\') => _ = rest.next(),
+            (Some(open), _) => quote = quote.filter(|_| c != open),
+            _ if c.is_ascii_whitespace() || is_odd_space(c) => {
+                (has_gap, is_odd) = (true, is_odd || is_odd_space(c));
+                continue;
+            }
+            (_, '#') if has_gap => return is_odd.then_some(ODD_SPACE),
+            _ if is_odd && is_flow && (",[{".contains(last) || ",]}".contains(c)) => return Some(ODD_SPACE),
+            (_, '"' | '\'') if has_gap || !last.is_alphanumeric() => quote = Some(c),
+            (_, '[' | '{') => is_flow |= has_gap && matches!(last, ':' | '-'),
+            _ => {}
+        }
+        (last, has_gap, is_odd) = (c, false, false);
+    }
+    // The end of a longer line is unknown.
+    (is_odd && line.len() < BEGINNING_BYTES - 1).then_some(ODD_SPACE)
+}
+
 /// Returns whether a character looks like a space, or like nothing, but is text to the parsers.
 pub(crate) fn is_odd_space(c: char) -> bool {
     (c.is_whitespace() && !c.is_ascii()) || matches!(c, '\u{200b}' | '\u{2060}' | '\u{feff}')
@@ -60,7 +91,8 @@ pub(crate) fn in_yaml(text: &mut dyn BufRead, quoted: &[RangeInclusive<u64>]) ->
     beginnings(text).find_map(|(at, line)| {
         while quoted.next_if(|lines| *lines.end() < at).is_some() {}
         let is_text = quoted.peek().is_some_and(|lines| lines.contains(&at));
-        in_line(&line).filter(|_| !is_text).map(|slip| (at, slip))
+        let slip = in_line(&line).or_else(|| in_yaml_value(&line));
+        slip.filter(|_| !is_text).map(|slip| (at, slip))
     })
 }
 
