@@ -7,6 +7,8 @@ seeded_bugs::declare! {
         ReplacesUnasked,
         /// An empty file among others loses its keys to a prune.
         PrunesForEmptyFile,
+        /// The keys of one file let a prune delete those of another, which has become an error page.
+        CountsFilesTogether,
         /// Such a prune is refused despite the flag.
         IgnoresReplaceAll,
         /// An import into an empty prefix needs the flag.
@@ -19,6 +21,8 @@ seeded_bugs::declare! {
         ComparesOnlyKeys,
         /// A write that only one of the two plans ends with goes unnoticed.
         IgnoresLastWrites,
+        /// A listed key that was created and deleted since the review goes unnoticed.
+        MissesPassingKey,
         /// A compacted review counts as current.
         TrustsCompactedRevision,
         /// A review from the future counts as current.

@@ -37,8 +37,10 @@ pub struct Contents {
     pub(crate) exported_prefix: Option<Bytes>,
     /// The range from the first to the last key; `None` without keys.
     span: Option<KeyRange>,
-    /// The create revision of each is its line.
+    /// The create revision of each is its line, or the position of its file in `files`.
     names: Sorted,
+    /// The names of the files, if they were merged.
+    pub(crate) files: Vec<String>,
     has_whole_keys: bool,
 }
 
@@ -50,10 +52,16 @@ impl Contents {
             .map(|kv| kv.map(|kv| new_kv(&self.key(&kv), &kv.value, kv.lease)))
     }
 
+    /// Returns the keys of merged files in order. The create revision of each is the position of its file.
+    pub(crate) fn merged_keys(&self) -> impl Iterator<Item = Result<Kv>> {
+        self.names.iter()
+    }
+
     /// `ends` has the first and the last key.
     pub(crate) fn of_whole_keys(
         prefix: Bytes,
         keys: Sorted,
+        files: Vec<String>,
         ends: Option<(Bytes, Bytes)>,
         notes: Vec<String>,
         objection: Option<String>,
@@ -65,6 +73,7 @@ impl Contents {
             exported_prefix: None,
             span: ends.map(|(first, last)| span(first, &last)),
             names: keys,
+            files,
             has_whole_keys: true,
         }
     }
@@ -142,7 +151,7 @@ impl Contents {
     }
 }
 
-fn span(first: Bytes, last: &[u8]) -> KeyRange {
+pub(crate) fn span(first: Bytes, last: &[u8]) -> KeyRange {
     KeyRange::Interval(first, [last, &[0]].concat().into())
 }
 
@@ -345,6 +354,7 @@ impl<'a> Builder<'a> {
                 self.plain
             }
             .finish()?,
+            files: Vec::new(),
             has_whole_keys: is_response,
         };
         if is_partial {

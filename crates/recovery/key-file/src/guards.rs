@@ -2,11 +2,16 @@
 
 use crate::ImportBug;
 use crate::contents::Contents;
-use model::Rejection;
-use restore_prefix::{Cluster, Kv, Plan, RunError, Scope, quote};
+use bytes::Bytes;
+use model::pb::etcdserverpb::RangeRequest;
+use model::{KeyRange, Rejection};
+use restore_prefix::{CallError, History, Kv, Plan, Revisions, RunError, Scope, quote};
 use seeded_bugs::seeded_bug;
 use std::io;
 use thiserror::Error;
+
+/// Keys whose history is searched at once.
+const SEARCHED_MAX: usize = 100_000;
 
 /// The reason why an import does not match its dry run.
 #[derive(Debug, Error)]
@@ -54,6 +59,33 @@ impl Contents {
         Ok(())
     }
 
+    /// Returns why `plan`, which deletes keys, needs `--replace-all` although it keeps some: one of several files has none
+    /// of the existing keys. The deleted ones may be those that it had.
+    #[seeded_bug(ImportBug::CountsFilesTogether, return Ok(None))]
+    pub fn doubtful_file(&self, plan: &Plan) -> io::Result<Option<String>> {
+        if self.files.is_empty() {
+            return Ok(None);
+        }
+        let mut keeps_key = vec![false; self.files.len()];
+        let mut created = creations(plan);
+        let mut next = created.next().transpose()?;
+        for kv in self.merged_keys() {
+            let kv = kv?;
+            if next.as_ref() == Some(&kv.key) {
+                next = created.next().transpose()?;
+            } else if kv.lease == 0 {
+                keeps_key[kv.create as usize] = true;
+            }
+        }
+        Ok(keeps_key.iter().position(|keeps| !keeps).map(|at| {
+            format!(
+                "--prune will not delete keys: {} has none of the existing ones. Check that file. If it is new, import it \
+                 without --prune first, or add --replace-all",
+                self.files[at]
+            )
+        }))
+    }
+
     /// Fails unless `plan`, which was made at the revision `now`, writes exactly what a dry run with the scope `reviewed`
     /// has listed, over the same versions.
     ///
@@ -66,7 +98,7 @@ impl Contents {
         plan: &Plan,
         now: i64,
         reviewed: &Scope,
-        cluster: &mut dyn Cluster,
+        cluster: &mut dyn History,
     ) -> Result<(), ReviewError> {
         if reviewed.revision > now {
             return Err(ReviewError::Future(reviewed.revision));
@@ -77,14 +109,93 @@ impl Contents {
             }
             listed => listed?,
         };
-        match first_difference(&listed, plan).map_err(RunError::from)? {
-            Some(kv) => Err(ReviewError::Changed {
-                key: kv.key.to_vec(),
+        let changed = match first_difference(&listed, plan).map_err(RunError::from)? {
+            Some(kv) => Some(kv.key),
+            None => passing_key(plan, reviewed.revision, now, cluster)?,
+        };
+        match changed {
+            Some(key) => Err(ReviewError::Changed {
+                key: key.to_vec(),
                 revision: reviewed.revision,
             }),
             None => Ok(()),
         }
     }
+}
+
+/// Returns the keys that a plan creates, in order.
+fn creations(plan: &Plan) -> impl Iterator<Item = io::Result<Bytes>> {
+    plan.versions()
+        .filter(|kv| !kv.as_ref().is_ok_and(|kv| kv.modified != 0))
+        .map(|kv| kv.map(|kv| Bytes::copy_from_slice(&kv.key)))
+}
+
+/// Returns a key that `plan` creates, and that was created and deleted after the revision `reviewed`. Only the history shows
+/// that, because a missing key has no revision.
+#[seeded_bug(ImportBug::MissesPassingKey, return Ok(None))]
+fn passing_key(
+    plan: &Plan,
+    reviewed: i64,
+    now: i64,
+    cluster: &mut dyn History,
+) -> Result<Option<Bytes>, ReviewError> {
+    // A creation and a deletion take two revisions.
+    if now - reviewed < 2 {
+        return Ok(None);
+    }
+    let since = Revisions::from(reviewed + 1..=now);
+    let mut created = creations(plan);
+    loop {
+        let keys: io::Result<Vec<_>> = created.by_ref().take(SEARCHED_MAX).collect();
+        let keys = keys.map_err(RunError::from)?;
+        let Some(first) = keys.first() else {
+            return Ok(None);
+        };
+        match written_key(&keys, &since, cluster) {
+            Ok(None) => {}
+            Ok(found) => return Ok(found),
+            Err(CallError::Rejected(Rejection::Compacted)) => return Err(ReviewError::Compacted(reviewed)),
+            Err(source) => return Err(RunError::from(restore_prefix::call_error(first, source)).into()),
+        }
+    }
+}
+
+/// Returns one of the sorted `keys` that has an event in `revisions`.
+fn written_key(
+    keys: &[Bytes],
+    revisions: &Revisions,
+    cluster: &mut dyn History,
+) -> Result<Option<Bytes>, CallError> {
+    let range = match keys {
+        [] => return Ok(None),
+        [key] => KeyRange::Single(key.clone()),
+        [first, .., last] => crate::contents::span(first.clone(), last),
+    };
+    let probe = cluster.range(RangeRequest {
+        key: range.start().clone(),
+        range_end: range.range_end(),
+        revision: revisions.bounds().map_or(0, |bounds| *bounds.end()),
+        count_only: true,
+        ..RangeRequest::default()
+    });
+    // The user may not be allowed to read the keys in between.
+    if keys.len() > 1 && matches!(probe, Err(CallError::Rejected(Rejection::PermissionDenied))) {
+        let (one, other) = keys.split_at(keys.len() / 2);
+        return match written_key(one, revisions, cluster)? {
+            None => written_key(other, revisions, cluster),
+            found => Ok(found),
+        };
+    }
+    probe?;
+    let mut found = None;
+    let result = cluster.events(&range, revisions, &mut |_, kv| {
+        if revisions.contains(kv.modified) && keys.binary_search(&kv.key).is_ok() {
+            found.get_or_insert(kv.key);
+        }
+        Ok(())
+    })?;
+    result.map_err(|error| CallError::Failed(error.to_string()))?;
+    Ok(found)
 }
 
 /// Returns the first write that only one plan has, or that replaces another version in each.

@@ -110,7 +110,9 @@ impl Merger {
             });
         }
         let ends = ends.map(|(first, last)| (first, last.key));
-        Ok(Contents::of_whole_keys(prefix, keys, ends, self.notes, objection))
+        Ok(Contents::of_whole_keys(
+            prefix, keys, self.names, ends, self.notes, objection,
+        ))
     }
 }
 

@@ -66,7 +66,7 @@ pub enum RunError {
     Spool(#[from] std::io::Error),
 }
 
-pub(crate) fn call_error(key: &Bytes, source: CallError) -> Error {
+pub fn call_error(key: &Bytes, source: CallError) -> Error {
     Error::Call {
         key: key.clone(),
         source,

@@ -37,7 +37,7 @@ pub use revisions::Revisions;
 #[doc(hidden)]
 pub use {
     bugs::{PlanBug, UndoBug},
-    cluster::{RunError, free_bytes, revision},
+    cluster::{RunError, call_error, free_bytes, revision},
     copy::run_sorted,
     mvcc::Kv,
     neighbours::Neighbours,

@@ -86,6 +86,16 @@ impl Revisions {
     }
 }
 
+impl From<RangeInclusive<i64>> for Revisions {
+    fn from(span: RangeInclusive<i64>) -> Revisions {
+        let mut all = Revisions::default();
+        if !span.is_empty() {
+            all.add_span(*span.start(), *span.end());
+        }
+        all
+    }
+}
+
 impl FromIterator<i64> for Revisions {
     fn from_iter<I: IntoIterator<Item = i64>>(revisions: I) -> Revisions {
         let mut all = Revisions::default();

@@ -61,7 +61,7 @@ pub(crate) struct Flags {
     /// Delete the keys under the prefix that are not in the file
     #[arg(long)]
     prune: bool,
-    /// Let --prune delete all existing keys under the prefix, if the files have none of them
+    /// Let --prune delete keys even if a file has none of the existing ones
     #[arg(long)]
     replace_all: bool,
     /// Fail unless the changes are exactly those of the dry run that printed this revision
@@ -120,7 +120,14 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
             }
             contents
                 .check_deletions(deleted, kept, flags.replace_all)
-                .map_err(Failure::input)
+                .map_err(Failure::input)?;
+            if deleted > 0
+                && !flags.replace_all
+                && let Some(doubt) = contents.doubtful_file(plan).map_err(failure)?
+            {
+                return Err(Failure::input(doubt));
+            }
+            Ok(())
         };
         review.run_checked(session, &mut contents.keys(), &check)?;
         if flags.review.dry_run {

@@ -4,8 +4,9 @@
 use crate::{Contents, ImportBug, Merger, Options, read};
 use bytes::Bytes;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest};
+use model::pb::quorate::attribution::v1::DescribeChangeResponse;
 use model::{KeyRange, Rejection};
-use restore_prefix::{CallError, Cluster, Difference, Plan, Scope};
+use restore_prefix::{CallError, Cluster, Difference, EventVisitor, History, Kv, Plan, Revisions, Scope};
 use std::collections::{BTreeMap, BTreeSet};
 use support::SplitMix64;
 
@@ -82,6 +83,32 @@ impl Cluster for Store {
     }
 }
 
+impl History for Store {
+    fn describe(&mut self, _: i64) -> Result<Option<DescribeChangeResponse>, CallError> {
+        Ok(None)
+    }
+
+    /// Visits only keys and revisions. Like a watch, it begins one revision early.
+    fn events(
+        &mut self,
+        range: &KeyRange,
+        revisions: &Revisions,
+        visit: &mut EventVisitor<'_>,
+    ) -> Result<std::io::Result<()>, CallError> {
+        let (first, last) = revisions.bounds().unwrap().into_inner();
+        for revision in first - 1..=last {
+            let [before, after] = [revision - 1, revision].map(|at| &self.states[at as usize]);
+            for key in before.keys().chain(after.keys()) {
+                if range.contains(key.as_bytes()) && before.get(key) != after.get(key) {
+                    let encoded = model::encode_key_value(key.as_bytes(), 0, revision, 0, &[], 0);
+                    visit(None, Kv::decode(encoded).unwrap()).unwrap();
+                }
+            }
+        }
+        Ok(Ok(()))
+    }
+}
+
 fn merge(files: &[String], prefix: Option<&str>) -> std::io::Result<Contents> {
     let options = Options {
         name: "a.yaml".into(),
@@ -149,7 +176,6 @@ fn holds(seed: u64) -> bool {
     (0..random.below(8)).for_each(|_| _ = store.write(random));
     let prune = random.one_in(2);
     let reviewed = store.revision();
-    let before = store.now().clone();
     let (_, listed, ..) = plan(&contents, &mut store, prune);
 
     let touched = Vec::from_iter((0..random.below(3)).map(|_| store.write(random)));
@@ -164,17 +190,15 @@ fn holds(seed: u64) -> bool {
     };
     let has_passed = passes(reviewed);
     let trusts_future = passes(now + 1);
-    let has_changed = |key: &&str| before.get(key) != store.now().get(key);
-    let must_fail = written != listed
-        || touched
-            .iter()
-            .any(|key| listed.contains(key.as_bytes()) && has_changed(key));
+    let must_fail = written != listed || touched.iter().any(|key| listed.contains(key.as_bytes()));
     let is_affected = |key: &&str| wanted.contains_key(key) || (prune && NAMES.contains(key));
     let must_pass = store.compacted <= reviewed && !touched.iter().any(is_affected);
 
     let existing = Vec::from_iter(NAMES.into_iter().filter(|key| store.now().contains_key(key)));
     let replaces_all = prune && !existing.is_empty() && !existing.iter().any(|key| wanted.contains_key(key));
+    let has_new_file = wanted.keys().any(|key| !existing.contains(key));
     wanted.len() == entries.len()
+        && contents.doubtful_file(&plan).unwrap().is_some() == has_new_file
         && (if has_passed { !must_fail } else { !must_pass })
         && !trusts_future
         && contents.check_deletions(deleted, kept, false).is_err() == replaces_all
@@ -209,6 +233,22 @@ fn an_empty_file_adds_and_deletes_nothing() -> bool {
 #[test]
 fn an_empty_file_among_others_is_harmless() {
     assert!(an_empty_file_adds_and_deletes_nothing());
+}
+
+/// Fault: a failed download among several files loses its keys to a prune.
+#[test]
+fn each_file_must_have_an_existing_key() {
+    let state = State::from([("p/a", ("1", 1)), ("p/b", ("1", 1))]);
+    let mut store = Store {
+        states: vec![state; 2],
+        compacted: 0,
+    };
+    for page in ["404: Not Found", "{}"] {
+        let contents = merge(&["a: 1".to_owned(), page.to_owned()], Some("p/")).unwrap();
+        let (plan, ..) = plan(&contents, &mut store, true);
+        let doubt = contents.doubtful_file(&plan).unwrap().expect(page);
+        assert!(doubt.contains("file1 has none"), "{doubt}");
+    }
 }
 
 #[test]

@@ -129,7 +129,8 @@ async fn a_directory_is_imported_as_it_was_reviewed() -> anyhow::Result<()> {
             3,
             "in both repo/db/.env and other/b.toml",
         )?;
-        let import = "import repo --prefix=p/ --prune";
+        // The file db/.env is new, so it has none of the existing keys.
+        let import = "import repo --prefix=p/ --prune --replace-all";
         let review = || -> anyhow::Result<i64> {
             script(&cluster, "del --prefix p/; put p/a 0; put p/old 0");
             let output = run(
