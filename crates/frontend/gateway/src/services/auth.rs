@@ -22,6 +22,7 @@ pub(crate) const NO_PASSWORD: &str = "quorate-no-password";
 
 const EMPTY_PASSWORD: &str =
     "the password is empty, so anyone could log in. For a user without one, set no_password";
+const EMPTY_NEW_PASSWORD: &str = "the new password is empty, so the user could no longer log in";
 
 pub(crate) struct Auth(pub Arc<Shared>);
 
@@ -140,6 +141,10 @@ macro_rules! commands {
                 let user = request.get_mut();
                 self.require_password_user(&user.name).await?;
                 let password = std::mem::take(&mut user.password);
+                // An empty name has an error of its own.
+                if password.is_empty() && user.hashed_password.is_empty() && !user.name.is_empty() {
+                    return Err(Status::invalid_argument(EMPTY_NEW_PASSWORD));
+                }
                 if !password.is_empty() {
                     user.hashed_password = self.0.node.hash_password(password).await.map_err(status)?;
                 }

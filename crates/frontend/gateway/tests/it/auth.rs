@@ -298,6 +298,18 @@ async fn errors_have_etcds_codes_and_messages() {
     server.stop().await;
 }
 
+/// Fault: an unset variable replaces a password with one that never works.
+#[tokio::test]
+async fn an_empty_new_password_is_refused() {
+    let server = Server::start().await;
+    let mut client = server.etcd().await;
+    client.user_add("ada", "old", None).await.unwrap();
+    let error = client.user_change_password("ada", "").await.unwrap_err();
+    assert!(error.to_string().contains("password is empty"), "{error}");
+    client.user_change_password("ada", "new").await.unwrap();
+    server.stop().await;
+}
+
 /// Fault: only the first thousand watchers of a stream are checked, or the others get events until they are checked.
 #[tokio::test]
 async fn all_watchers_of_a_large_stream_are_canceled_before_the_next_event() {

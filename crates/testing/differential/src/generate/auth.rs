@@ -184,13 +184,15 @@ fn unusual_user(rng: &mut SeededRng) -> Step {
 
 fn change_password(rng: &mut SeededRng) -> Step {
     let name = user(rng).replace(MAY_LACK_PASSWORD, "bob");
+    let (is_empty, has_hash) = (rng.one_in(8), rng.one_in(8));
     let request = AuthUserChangePasswordRequest {
-        password: if rng.one_in(8) {
+        // Quorate refuses a request that has neither.
+        password: if is_empty && has_hash {
             String::new()
         } else {
             password(&name)
         },
-        hashed_password: if rng.one_in(8) {
+        hashed_password: if has_hash {
             "no hash".to_owned()
         } else {
             String::new()
