@@ -67,6 +67,13 @@ config::flags! {
 /// Parses the arguments; returns `None` if help is requested.
 pub fn parse(args: impl IntoIterator<Item = String>) -> Result<Option<Values>, String> {
     let given = start_command("grpc-proxy", FLAGS, args)?;
+    let namespace = given.as_ref().and_then(|given| given.get("namespace"));
+    if namespace.is_some_and(String::is_empty) {
+        return Err(
+            "--namespace is empty, as from an unset variable. To serve every key, leave out the flag"
+                .to_owned(),
+        );
+    }
     Ok(given.map(|given| Values::new(|name| given.get(name).map(String::as_str))))
 }
 
@@ -126,6 +133,7 @@ mod tests {
             ("start --endpoint a:1", "did you mean --endpoints?"),
             ("start --dial-keepalive-time 5", "must be a duration"),
             ("start --experimental-leasing-prefix x", "not available"),
+            ("start --namespace=", "leave out the flag"),
             ("start --listen-addr", "needs an argument"),
         ] {
             let error = parsed(line).unwrap_err();
