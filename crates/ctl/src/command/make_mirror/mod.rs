@@ -1,5 +1,6 @@
 //! `make-mirror`
 
+mod first_copy;
 mod overlap;
 mod stale;
 
@@ -18,6 +19,7 @@ use client::pb::etcdserverpb::{
 };
 use client::pb::mvccpb::event::EventType;
 use client::{Client, Outcome, Tls, outlast_outage};
+use first_copy::FirstCopy;
 use overlap::{Side, overlaps};
 use stale::{Policy, StaleKeys};
 use std::cell::Cell;
@@ -178,14 +180,6 @@ impl Flags {
     }
 }
 
-/// What one walk over the keys of the source does.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Pass {
-    /// Compares the names of the keys, and changes nothing.
-    Survey,
-    Copy,
-}
-
 struct Mirror {
     from: Client,
     to: Client,
@@ -247,20 +241,25 @@ impl Mirror {
     async fn copy(&self) -> Result<i64> {
         let mut at = 0;
         if matches!(self.policy, Policy::Refuse | Policy::Prune) {
-            let mut stale = StaleKeys::new(&self.to, false);
-            at = self.walk(Pass::Survey, at, Some(&mut stale)).await?;
+            let mut stale = StaleKeys::new(&self.to);
+            at = self.walk(at, Some(&mut stale), None).await?;
             stale.check_policy(self.policy)?;
         }
-        let mut stale = self.policy.deletes().then(|| StaleKeys::new(&self.to, true));
-        at = self.walk(Pass::Copy, at, stale.as_mut()).await?;
-        if let Some(stale) = stale {
-            stale.report().await;
-        }
-        Ok(at)
+        let mut stale = self.policy.deletes().then(|| StaleKeys::new(&self.to));
+        let mut copy = FirstCopy::new(&self.to);
+        let result = self.walk(at, stale.as_mut(), Some(&mut copy)).await;
+        copy.report().await;
+        result
     }
 
-    /// Reads the keys of the source at a revision, which is the current one for 0. Returns the revision.
-    async fn walk(&self, pass: Pass, mut at: i64, mut stale: Option<&mut StaleKeys<'_>>) -> Result<i64> {
+    /// Reads the keys of the source at a revision, which is the current one for 0. Returns the revision. Without a `copy`,
+    /// it only compares the names of the keys.
+    async fn walk(
+        &self,
+        mut at: i64,
+        mut stale: Option<&mut StaleKeys<'_>>,
+        mut copy: Option<&mut FirstCopy<'_>>,
+    ) -> Result<i64> {
         let (mut key, range_end) = self.range();
         loop {
             let request = RangeRequest {
@@ -268,7 +267,7 @@ impl Mirror {
                 range_end: range_end.clone(),
                 limit: PAGE,
                 revision: at,
-                keys_only: pass == Pass::Survey,
+                keys_only: copy.is_none(),
                 ..Default::default()
             };
             let page = outlast_outage(|| self.from.range(request.clone())).await?;
@@ -282,8 +281,9 @@ impl Mirror {
                 key = [&found.key[..], &[0]].concat().into();
                 let put = self.put(&found.key, found.value);
                 expected.insert(put.key.clone());
-                if pass == Pass::Copy {
-                    self.execute(&mut vec![Request::RequestPut(put)]).await?;
+                if let Some(copy) = &mut copy {
+                    copy.put(put).await?;
+                    self.total.set(self.total.get() + 1);
                 }
             }
             if let Some(stale) = &mut stale {
@@ -294,7 +294,7 @@ impl Mirror {
                     true => self.rename(&key),
                     false => prefix_end(&self.new_prefix),
                 };
-                stale.check(first, end, &expected).await?;
+                stale.check(first, end, &expected, copy.as_deref_mut()).await?;
             }
             if !page.more {
                 return Ok(at);

@@ -1,16 +1,13 @@
 //! Keys of a mirror that its source does not have. They were deleted while `make-mirror` did not run, or have another
 //! origin. Only the user can tell which, so the mirror neither keeps nor deletes them unasked.
 
-use crate::command::keys::delete_batches::delete_as_part;
-use crate::context::revision;
+use super::first_copy::FirstCopy;
 use crate::exit::{Failure, Result};
 use crate::go::quote;
-use crate::undo;
 use bytes::Bytes;
-use client::pb::etcdserverpb::{DeleteRangeRequest, RangeRequest};
+use client::pb::etcdserverpb::RangeRequest;
 use client::{Client, kv, outlast_outage};
 use model::Rejection;
-use restore_prefix::Revisions;
 use seeded_bugs::seeded_bug;
 use std::collections::HashSet;
 
@@ -75,7 +72,6 @@ impl Policy {
 /// Finds the stale keys of a destination, one range after the other.
 pub(super) struct StaleKeys<'a> {
     destination: &'a Client,
-    deletes: bool,
     /// Keys with this prefix are the originals, because source and destination are one cluster.
     originals: Option<(u64, Bytes)>,
     found: u64,
@@ -83,20 +79,16 @@ pub(super) struct StaleKeys<'a> {
     names: Vec<String>,
     /// The number of keys that both sides have.
     shared: u64,
-    /// Those of the deletions.
-    revisions: Revisions,
 }
 
 impl<'a> StaleKeys<'a> {
-    pub(super) fn new(destination: &'a Client, deletes: bool) -> StaleKeys<'a> {
+    pub(super) fn new(destination: &'a Client) -> StaleKeys<'a> {
         StaleKeys {
             destination,
-            deletes,
             originals: None,
             found: 0,
             names: Vec::new(),
             shared: 0,
-            revisions: Revisions::default(),
         }
     }
 
@@ -105,12 +97,13 @@ impl<'a> StaleKeys<'a> {
         self.originals = Some((cluster, prefix));
     }
 
-    /// Counts or deletes the keys of a range of the destination that are not in `expected`.
+    /// Counts the keys of a range of the destination that are not in `expected`. With a `copy`, deletes them as a part of it.
     pub(super) async fn check(
         &mut self,
         mut key: Bytes,
         range_end: Bytes,
         expected: &HashSet<Bytes>,
+        mut copy: Option<&mut FirstCopy<'_>>,
     ) -> Result {
         loop {
             let request = RangeRequest {
@@ -137,7 +130,7 @@ impl<'a> StaleKeys<'a> {
                 if expected.contains(&found.key) {
                     self.shared += 1;
                 } else if !self.originals.as_ref().is_some_and(is_original) {
-                    self.handle(found.key).await?;
+                    self.handle(found.key, copy.as_deref_mut()).await?;
                 }
             }
             if !page.more {
@@ -146,22 +139,13 @@ impl<'a> StaleKeys<'a> {
         }
     }
 
-    async fn handle(&mut self, key: Bytes) -> Result {
-        let name = quote(&key);
-        if self.deletes {
-            let request = DeleteRangeRequest {
-                key: key.clone(),
-                ..Default::default()
-            };
-            let first = self.revisions.iter().next().unwrap_or(0);
-            let delete = || delete_as_part(self.destination, request.clone(), key.clone(), first);
-            let response = outlast_outage(delete).await?;
-            if response.deleted > 0 {
-                self.revisions.add(revision(&response.header));
-            }
+    async fn handle(&mut self, key: Bytes, copy: Option<&mut FirstCopy<'_>>) -> Result {
+        let (name, deletes) = (quote(&key), copy.is_some());
+        if let Some(copy) = copy {
+            copy.delete(key).await?;
         }
         self.found += 1;
-        match self.deletes {
+        match deletes {
             _ if self.found > NAMED_MAX => {}
             true => print_error!("Deleted {name}, which the source does not have."),
             false => self.names.push(name),
@@ -180,18 +164,6 @@ impl<'a> StaleKeys<'a> {
             self.found,
             self.names.join(", ")
         )))
-    }
-
-    /// Prints the number of deleted keys and their undo, if there are any.
-    pub(super) async fn report(&self) {
-        if self.revisions.bounds().is_some() {
-            let known = undo::describe(self.destination, &self.revisions).await;
-            print_error!(
-                "Keys deleted in the destination: {}. To undo this, run there: rollback {}",
-                self.found,
-                undo::change_flag(&self.revisions, known.as_ref())
-            );
-        }
     }
 }
 

@@ -200,6 +200,27 @@ async fn a_mirror_refuses_keeps_or_deletes_stale_keys() {
     assert_eq!(keys(), "a/2 b/2 c d/2 ");
 }
 
+/// Fault: the undo of a mirror's first copy leaves the keys that it has created or overwritten.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_copy_of_a_mirror_is_one_change() {
+    let cluster = Cluster::start(1).await;
+    let ctl = quoratectl(&cluster.endpoints());
+    for (key, value) in [("a/x", "new"), ("a/y", "new"), ("b/x", "old"), ("b/z", "old")] {
+        ctl.ok(&["put", key, value]);
+    }
+    let endpoint = cluster.members[0].endpoint();
+    let mirror = [
+        "make-mirror",
+        "--prefix=a/",
+        "--dest-prefix=b/",
+        "--prune",
+        &endpoint,
+    ];
+    Tool::start(&ctl, &mirror).prints("rollback --change 6-8").await;
+    ctl.ok(&["rollback", "--change=7", "--yes"]);
+    assert_eq!(ctl.ok(&["get", "--prefix", "b/"]), "b/x\nold\nb/z\nold\n");
+}
+
 /// Fault: `set -e` and `Restart=on-failure` don't notice a lost lease.
 #[tokio::test(flavor = "multi_thread")]
 async fn keep_alive_fails_when_its_lease_is_lost() {
