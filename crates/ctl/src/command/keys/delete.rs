@@ -9,7 +9,8 @@ use crate::manual::Page;
 use crate::print::Report;
 use bytes::Bytes;
 use clap::Args;
-use client::pb::etcdserverpb::DeleteRangeRequest;
+use client::pb::etcdserverpb::{DeleteRangeRequest, RangeRequest};
+use client::{Client, kv};
 use restore_prefix::Revisions;
 use std::ffi::{OsStr, OsString};
 /// Documentation of the command.
@@ -51,10 +52,14 @@ pub struct Flags {
     batch: Option<u32>,
 }
 
+/// The most deleted keys that are read to see whether they had leases.
+const EXAMINED_MAX: i64 = 100;
+
 pub async fn run(context: &Context, mut flags: Flags) -> Result {
     let batch = flags.batch.take();
     let request = flags.request()?;
     let prefix = delete_batches::common_prefix(&request);
+    let range = request.clone();
     let mut revisions = Revisions::default();
     let (client, response) = match batch.filter(|_| !request.range_end.is_empty()) {
         Some(size) => {
@@ -72,11 +77,49 @@ pub async fn run(context: &Context, mut flags: Flags) -> Result {
         }
     };
     let result = response.and_then(|response| context.print(Report::Delete(&response)));
-    if revisions.bounds().is_some() && crate::output::is_terminal() {
+    if let Some((first, last)) = revisions.bounds().map(|bounds| bounds.into_inner())
+        && crate::output::is_terminal()
+    {
+        // Other clients can add keys between two batches.
+        let leases = match first == last {
+            true => leases(&client, range, first - 1).await,
+            false => None,
+        };
         let undo = crate::undo::commands(&client, &context.program, &revisions, &[prefix]).await;
-        print_error!("To undo this, run:\n{undo}");
+        print_error!("{}", undo_advice(leases.as_deref(), &undo));
     }
     result
+}
+
+/// Returns the lease of each key in a range at a revision, unless there are many keys or the user may not read them.
+async fn leases(client: &Client, range: DeleteRangeRequest, revision: i64) -> Option<Vec<i64>> {
+    // With the values, because a server may leave out the leases with them.
+    let request = RangeRequest {
+        key: range.key,
+        range_end: range.range_end,
+        revision,
+        limit: EXAMINED_MAX,
+        ..RangeRequest::default()
+    };
+    let page = client.range(request).await.ok().filter(|page| !page.more)?;
+    Some(
+        kv::key_values(&page.kvs)
+            .ok()?
+            .iter()
+            .map(|kv| kv.lease)
+            .collect(),
+    )
+}
+
+/// Returns what to say about the undo, which skips keys with leases. `leases` has those of all deleted keys, if they are known.
+fn undo_advice(leases: Option<&[i64]>, undo: &str) -> String {
+    match leases {
+        Some(leases) if leases.iter().all(|lease| *lease == 0) => format!("To undo this, run:\n{undo}"),
+        Some(leases) if !leases.contains(&0) => {
+            "This cannot be undone, because each key had a lease.".to_owned()
+        }
+        _ => format!("Keys with leases won't come back. To undo this, run:\n{undo}"),
+    }
 }
 
 impl Flags {
@@ -122,6 +165,28 @@ impl Flags {
             _ => Err(Failure::arguments(
                 "del command needs one argument as key and an optional argument as range_end",
             )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: the printed undo fails, or silently restores only some keys.
+    #[test]
+    fn no_undo_is_promised_for_keys_with_leases() {
+        assert_eq!(
+            undo_advice(Some(&[0, 0]), "rollback"),
+            "To undo this, run:\nrollback"
+        );
+        assert!(!undo_advice(Some(&[7, 8]), "rollback").contains("rollback"));
+        for leases in [Some(&[0, 7][..]), None] {
+            let advice = undo_advice(leases, "rollback");
+            assert!(
+                advice.contains("won't come back") && advice.ends_with("rollback"),
+                "{advice}"
+            );
         }
     }
 }
