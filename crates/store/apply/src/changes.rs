@@ -5,8 +5,9 @@
 //! so no hash, watch or export has them.
 //!
 //! ```text
-//! "changes/", revision (8)  -> first revision (8), length of the message (2), message, user
-//! "changes-known"           -> the revision after which no row is missing (8), the store's revision (8)
+//! "changes/", revision (8)   -> first revision (8), length of the message (2), message, user
+//! "changes-known"            -> the revision after which no row is missing (8), the store's revision (8)
+//! "changes/", first (8), "+" -> the last revision that names this first one (8), where a search for the others ends
 //! ```
 //!
 //! etcd and version 0.6 apply tagged transactions without writing rows, and a restore drops the rows. Neither keeps the
@@ -82,6 +83,13 @@ impl Recorder {
             user.as_bytes(),
         ];
         batch.put(ColumnFamily::Meta, row_key(revision.0), row.concat());
+        if first != revision.0 {
+            batch.put(
+                ColumnFamily::Meta,
+                last_key(first),
+                revision.0.to_be_bytes().to_vec(),
+            );
+        }
         self.newest = revision.0;
     }
 
@@ -126,6 +134,10 @@ fn known_after(view: &View) -> storage::Result<i64> {
 
 fn row_key(revision: i64) -> Vec<u8> {
     [PREFIX, &revision.to_be_bytes()].concat()
+}
+
+fn last_key(first: i64) -> Vec<u8> {
+    [&row_key(first)[..], b"+"].concat()
 }
 
 fn revision_of(row_key: &[u8]) -> i64 {
@@ -188,12 +200,17 @@ impl Operation {
 
     /// Returns its revisions that are not compacted, in order.
     fn revisions(&self, view: &View) -> mvcc::Result<Vec<i64>> {
-        let (start, end) = (row_key(self.first.max(view.compacted().0 + 1)), row_key(i64::MAX));
+        let last = match view.snapshot().get(ColumnFamily::Meta, &last_key(self.first))? {
+            _ if self.first <= view.compacted().0 => i64::MAX,
+            Some(row) => revision_of(&row),
+            None => self.first,
+        };
+        let (start, end) = (row_key(self.first.max(view.compacted().0 + 1)), row_key(last));
         let bounds = (Bound::Included(&start[..]), Bound::Included(&end[..]));
         let mut cursor = view.snapshot().scan(ColumnFamily::Meta, bounds)?;
         let mut revisions = Vec::new();
         while let Some((key, row)) = cursor.next()? {
-            if Operation::decode(row)?.continues(self) {
+            if key.len() == start.len() && Operation::decode(row)?.continues(self) {
                 revisions.push(revision_of(key));
             }
         }

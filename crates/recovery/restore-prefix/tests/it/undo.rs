@@ -393,6 +393,23 @@ fn an_undo_changes_exactly_its_own_change() {
     }
 }
 
+/// Fault: each change is searched for in all later rows, so the undo of a range takes the square of its imports.
+#[test]
+fn the_rows_after_a_change_are_not_read() {
+    let world = &mut World::new(0);
+    world.operations_max = 2;
+    let revisions = world.import().unwrap();
+    let (first, last) = revisions.bounds().unwrap().into_inner();
+    // Reading this row would fail.
+    let mut batch = Batch::new();
+    let later = [&b"changes/"[..], &(last + 1_000).to_be_bytes()].concat();
+    batch.put(ColumnFamily::Meta, later, "truncated");
+    world.member.backend.write(batch).unwrap();
+    world.restart();
+    let found = apply::changes::describe(&world.view(), first, &[KeyRange::all()]).unwrap();
+    assert!(last > first && revisions.iter().eq(found.revisions));
+}
+
 seeded_bugs::test_detection!(bugs_of_the_undo_are_found, UndoBug, || (0..SEEDS)
     .any(|seed| check(seed).is_err()));
 seeded_bugs::test_detection!(bugs_of_the_record_are_found, ChangeBug, || (0..SEEDS)
