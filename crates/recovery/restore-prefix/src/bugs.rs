@@ -83,6 +83,8 @@ seeded_bugs::declare! {
         SpansOtherWrites,
         /// A key that is already undone counts as changed again.
         OwnUndoIsConflict,
+        /// A key with a lease counts as changed again, so the user is told to undo a change that cannot be undone.
+        LeasedKeyIsConflict,
         /// Transactions are larger than the member allows.
         IgnoresLimit,
     }

@@ -316,6 +316,7 @@ fn contents(kv: &Kv) -> Option<(&Bytes, i64)> {
 impl Plan {
     /// Compares the cluster with what a change has left, and plans its undo. Writes nothing.
     #[seeded_bug(UndoBug::OverwritesLaterWrite, present != contents(&after) => false)]
+    #[seeded_bug(UndoBug::LeasedKeyIsConflict, before.lease != 0 || after.lease != 0 => false)]
     #[seeded_bug(UndoBug::OwnUndoIsConflict, present == contents(&before) => false)]
     pub fn undo(
         change: &Change,

@@ -1,5 +1,6 @@
 //! A model of undo. Between the transactions of an import, other clients write, run imports of their own and forge tags.
 //! The member restarts, runs an earlier version for a while, and compacts. The model keeps its own record of the import.
+//! They also write during the undo, whose change can have keys with leases.
 
 use crate::plans::ensure;
 use crate::{Keys, Member, open};
@@ -7,14 +8,14 @@ use apply::changes::{ChangeBug, Operation};
 use bytes::Bytes;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::pb::etcdserverpb::{
-    CompactionRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest,
+    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest,
 };
 use model::pb::quorate::attribution::v1::DescribeChangeResponse;
 use model::{ChangeTag, KeyRange, Rejection, Request, Response, Revision};
 use mvcc::{ChangesLimit, Kv, Read, View};
 use restore_prefix::{
-    CallError, Change, ChangeError, Cluster, Difference, EventVisitor, History, Plan, Revisions, Scope,
-    UndoBug, new_kv,
+    Action, CallError, Change, ChangeError, Cluster, Difference, EventVisitor, History, Plan, Revisions,
+    Scope, UndoBug, new_kv,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::env::temp_dir;
@@ -36,8 +37,10 @@ struct World {
     member: Member,
     /// Whether the server lacks the description of changes, as etcd does.
     is_etcd: bool,
-    /// Whether others write before each transaction.
+    /// Whether others write before each call.
     is_busy: bool,
+    /// The keys that they have written.
+    disturbed: BTreeSet<Bytes>,
     /// Whether an earlier version applies the next transactions.
     is_rolled_back: bool,
     readable: KeyRange,
@@ -71,6 +74,7 @@ impl World {
             operations_max: member.random.pick(&[2, 3, 5, 100]),
             member,
             is_busy: false,
+            disturbed: BTreeSet::new(),
             is_rolled_back: false,
             readable: KeyRange::all(),
             revisions: Vec::new(),
@@ -85,6 +89,7 @@ impl World {
     /// Lets another client write: plainly, as the owner's next import, or as a stranger who claims to be a part of the import.
     fn disturb(&mut self) {
         let key = self.member.random_key();
+        self.disturbed.insert(key.clone());
         let (user, first) = match self.member.random.below(4) {
             0 => (OWNER, 0),
             1 => ("eve", self.revisions.first().copied().unwrap_or(2)),
@@ -162,6 +167,40 @@ impl World {
         Ok(revisions)
     }
 
+    fn note_effects(&mut self, before: &Keys, after: &Keys) {
+        for key in before.keys().chain(after.keys()) {
+            let (before, after) = (before.get(key).cloned(), after.get(key).cloned());
+            if before != after {
+                self.effects.insert(key.clone(), (before, after));
+            }
+        }
+    }
+
+    /// Puts and deletes random keys in one transaction, with and without leases. Returns its revision.
+    fn write_with_leases(&mut self) -> Revisions {
+        let mut success = vec![Op::RequestPut(put(&"new".into(), "1"))];
+        for key in BTreeSet::from_iter((0..12).map(|_| self.member.random_key())) {
+            success.push(match self.member.random.pick(&[None, Some(0), Some(1)]) {
+                Some(lease) => Op::RequestPut(PutRequest {
+                    lease,
+                    ..put(&key, "ours")
+                }),
+                None => Op::RequestDeleteRange(DeleteRangeRequest {
+                    key,
+                    ..Default::default()
+                }),
+            });
+        }
+        let request = TxnRequest {
+            success: Vec::from_iter(success.into_iter().map(|op| RequestOp { request: Some(op) })),
+            ..Default::default()
+        };
+        let before = self.member.keys();
+        self.member.apply_as(OWNER, Request::Txn(request)).unwrap();
+        self.note_effects(&before, &self.member.keys());
+        Revisions::from_iter([self.member.machine.revision().0])
+    }
+
     /// Returns the change, and the keys that it names as changed again.
     fn undo(&mut self, named: &Revisions) -> Result<(Change, BTreeSet<Bytes>), ChangeError> {
         let change = Change::read(self, named, &Bytes::new(), &temp_dir())?;
@@ -186,6 +225,9 @@ impl World {
 
 impl Cluster for World {
     fn range(&mut self, request: RangeRequest) -> Result<RangeResponse, CallError> {
+        while self.is_busy && self.member.random.one_in(2) {
+            self.disturb();
+        }
         let (view, header) = (self.view(), Default::default());
         let mut response = view.range(&request).map_err(rejected)?;
         response.header.get_or_insert(header).revision = view.revision().0;
@@ -211,14 +253,7 @@ impl Cluster for World {
         let (after, revision) = (self.member.keys(), self.member.machine.revision().0);
         if self.is_busy {
             self.revisions.push(revision);
-            for key in before
-                .keys()
-                .chain(after.keys())
-                .filter(|key| before.get(*key) != after.get(*key))
-            {
-                self.effects
-                    .insert(key.clone(), (before.get(key).cloned(), after.get(key).cloned()));
-            }
+            self.note_effects(&before, &after);
         }
         Ok(Some(revision))
     }
@@ -351,6 +386,64 @@ fn check_bulk(seed: u64) -> Result<(), &'static str> {
     check_rows_end(world)
 }
 
+/// Undoes a change while others write before each of its reads and transactions.
+fn check_busy_undo(seed: u64) -> Result<(), &'static str> {
+    let world = &mut World::new(seed);
+    let named = match world.member.random.one_in(2) {
+        true => world.import()?,
+        false => world.write_with_leases(),
+    };
+    if named.bounds().is_none() {
+        return Ok(());
+    }
+    if world.member.random.one_in(2) {
+        world.member.expire_lease();
+    }
+    let effects = std::mem::take(&mut world.effects);
+    world.is_busy = true;
+    let change = Change::read(world, &named, &Bytes::new(), &temp_dir()).or(Err("a change can be read"))?;
+    let (scope, compared) = (world.scope(change.range.clone(), false, ""), world.member.keys());
+    world.disturbed.clear();
+    let (mut leased, mut conflicts) = (BTreeSet::new(), BTreeSet::new());
+    let plan = Plan::undo(&change, &scope, world, &mut |key, difference| {
+        leased.extend(matches!(difference, Difference::Leased).then(|| Bytes::copy_from_slice(key)));
+    });
+    let plan = plan.or(Err("an undo can be planned"))?;
+    let result = plan.apply(world, &mut Revisions::default(), &mut |action, key| {
+        conflicts.extend((action == Action::Conflict).then(|| Bytes::copy_from_slice(key)));
+    });
+    ensure(result.is_ok(), "an undo follows the member's limit")?;
+
+    let written = &world.effects;
+    let is_inverse = |(key, (from, to)): (&Bytes, &(Contents, Contents))| {
+        effects.get(key) == Some(&(to.clone(), from.clone()))
+    };
+    ensure(
+        written.iter().all(is_inverse),
+        "an undo overwrites no concurrent write",
+    )?;
+    let is_justified = match plan.is_atomic() {
+        true => conflicts.is_empty() || !conflicts.is_disjoint(&world.disturbed),
+        false => conflicts.is_subset(&world.disturbed),
+    };
+    ensure(is_justified, "only a concurrent write is a conflict")?;
+    for (key, (before, after)) in &effects {
+        let now = compared.get(key);
+        let has_lease = before.iter().chain(after).any(|(_, lease)| *lease != 0);
+        let is_named = has_lease && now != before.as_ref();
+        ensure(
+            leased.contains(key) == is_named,
+            "an undo names the keys with leases",
+        )?;
+        let is_due = !has_lease && now == after.as_ref() && !conflicts.contains(key);
+        ensure(
+            written.contains_key(key) == is_due,
+            "an undo reverts the other keys, and no lock",
+        )?;
+    }
+    Ok(())
+}
+
 fn check_rows_end(world: &mut World) -> Result<(), &'static str> {
     world.member.apply(Request::Put(put(&"last".into(), ""))).unwrap();
     let revision = world.member.machine.revision().0;
@@ -383,7 +476,8 @@ fn check(seed: u64) -> Result<(), &'static str> {
     if seed < 2 {
         check_list(seed == 0)?;
     }
-    check_bulk(seed)
+    check_bulk(seed)?;
+    check_busy_undo(seed)
 }
 
 #[test]
