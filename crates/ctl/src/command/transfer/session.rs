@@ -104,6 +104,15 @@ pub(super) fn failure(error: impl Into<RunError>) -> Failure {
         RunError::Spool(_) => {
             return Failure::io(format!("{error}\nSet TMPDIR to a directory with enough space."));
         }
+        // By its text, because it need not be a certain rejection: etcd can apply the write that exceeds its quota.
+        RunError::Cluster(Error::Call { source, .. })
+            if source.to_string() == Rejection::NoSpace.message() =>
+        {
+            Some(
+                "If you have freed space, clear the alarm with `quoratectl alarm disarm`, and run this again. Don't compact \
+             before a rollback, which needs the history.",
+            )
+        }
         RunError::Cluster(Error::Call {
             source: CallError::Rejected(rejection),
             ..
@@ -119,4 +128,23 @@ pub(super) fn failure(error: impl Into<RunError>) -> Failure {
         RunError::Cluster(_) => None,
     };
     Failure::error(error).with_line(advice)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: an undo in a full store fails without advice, and the user compacts the history that it needs.
+    #[test]
+    fn a_full_store_is_told_to_keep_its_history() {
+        let error = restore_prefix::call_error(
+            &"a".into(),
+            CallError::Failed("etcdserver: mvcc: database space exceeded".into()),
+        );
+        let text = format!("{:?}", failure(error));
+        assert!(
+            text.contains("alarm disarm") && text.contains("Don't compact"),
+            "{text}"
+        );
+    }
 }
