@@ -14,6 +14,9 @@ use tokio::time::Instant;
 
 /// Pause between attempts to connect.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Time after which a command that goes on waiting for a server says so, and tries less often.
+const NOTICE_DELAY: Duration = Duration::from_secs(5);
+const LATE_RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Default timeout for each call of a command that moves many keys.
 const BULK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Largest page of keys that such a command accepts by default. It asks again for fewer keys.
@@ -43,6 +46,8 @@ pub enum Purpose {
     Status,
     /// Pages of keys, and large transactions.
     Bulk,
+    /// Calls without a timeout, for which the server has this long to start.
+    Patient(Duration),
 }
 
 impl Context {
@@ -110,9 +115,10 @@ impl Context {
             .with_timeout(Some(timeout)))
     }
 
-    /// Like [`Context::client`], for one of the endpoints.
+    /// Like [`Context::client_without_timeout`], for one of the endpoints.
     pub async fn client_of(&self, endpoint: &str) -> Result<Client> {
-        self.client_among(vec![endpoint.to_owned()], Purpose::Any).await
+        let purpose = Purpose::Patient(self.patience());
+        self.client_among(vec![endpoint.to_owned()], purpose).await
     }
 
     async fn client_of_any(&self, purpose: Purpose) -> Result<Client> {
@@ -172,9 +178,22 @@ impl Context {
         }
     }
 
-    /// Connects to one of the endpoints. Calls have no timeout.
+    /// Connects for a command that etcdctl does not limit. Calls have no timeout.
     pub async fn client_without_timeout(&self) -> Result<Client> {
-        Ok(self.client().await?.with_timeout(None))
+        self.client_within(self.patience()).await
+    }
+
+    /// Like [`Context::client_without_timeout`], for a command that has a time limit of its own.
+    pub async fn client_within(&self, patience: Duration) -> Result<Client> {
+        self.client_of_any(Purpose::Patient(patience)).await
+    }
+
+    /// Returns how long a command without a timeout waits for the server.
+    fn patience(&self) -> Duration {
+        match self.timeout_given {
+            true => self.timeout,
+            false => Duration::MAX,
+        }
     }
 
     /// Returns the metrics of an endpoint.
@@ -188,27 +207,34 @@ impl Context {
             ..self.options.clone()
         };
         let client = self.await_member(&options, purpose).await?;
-        let client = client.with_timeout(Some(self.timeout));
+        let has_timeout = !matches!(purpose, Purpose::Patient(_));
+        let client = client.with_timeout(has_timeout.then_some(self.timeout));
         self.set_last_client(&client);
         Ok(client)
     }
 
     /// Waits for an endpoint to listen, as long as etcdctl does. Start scripts run their first command right after the server.
     async fn await_member(&self, options: &Options, purpose: Purpose) -> client::Result<Client> {
-        let patience = match options.credentials {
-            Some(_) => options.dial_timeout,
-            None => self.timeout,
+        let patience = match purpose {
+            _ if options.credentials.is_some() => options.dial_timeout,
+            Purpose::Patient(patience) => patience,
+            _ => self.timeout,
         };
-        let began = Instant::now();
+        let (began, mut is_late) = (Instant::now(), false);
         loop {
             let connected = match purpose {
-                Purpose::Any => Client::connect(options.clone()).await,
+                Purpose::Any | Purpose::Patient(_) => Client::connect(options.clone()).await,
                 Purpose::Bulk => Client::connect(bulk_options(options.clone())).await,
                 Purpose::Status => Client::connect_for_status(options.clone()).await,
             };
             match connected {
                 Err(error) if may_be_starting(&error) && began.elapsed() < patience => {
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    if !is_late && began.elapsed() >= NOTICE_DELAY {
+                        is_late = true;
+                        let advice = crate::advice::of_unreachable(&error, self.endpoints_given);
+                        print_error!("Still waiting for the server: {error}\n{advice}");
+                    }
+                    tokio::time::sleep(if is_late { LATE_RETRY_PAUSE } else { RETRY_PAUSE }).await;
                 }
                 connected => return connected,
             }
@@ -219,7 +245,9 @@ impl Context {
     pub async fn client_with(&self, change: impl FnOnce(&mut Options)) -> Result<Client> {
         let mut options = self.options.clone();
         change(&mut options);
-        let client = self.await_member(&options, Purpose::Any).await;
+        let client = self
+            .await_member(&options, Purpose::Patient(self.patience()))
+            .await;
         Ok(client.map_err(connect_failure)?.with_timeout(None))
     }
 

@@ -20,7 +20,7 @@ pub fn failure(error: client::Error) -> Failure {
 pub async fn client(context: &Context) -> Result<Client> {
     match context.timeout_given {
         true => context.client().await,
-        false => context.client_without_timeout().await,
+        false => context.client_within(context.timeout).await,
     }
 }
 

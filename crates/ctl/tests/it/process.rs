@@ -1,15 +1,20 @@
 //! Exit codes and messages of the program without a server.
 
-use std::process::{Command, Output};
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Output, Stdio};
 
-fn run(args: &[&str], env: &[(&str, &str)]) -> Output {
+fn program() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quoratectl"));
     for (name, _) in std::env::vars() {
         if name.starts_with("ETCDCTL_") {
             command.env_remove(name);
         }
     }
-    command.args(args).envs(env.iter().copied()).output().unwrap()
+    command
+}
+
+fn run(args: &[&str], env: &[(&str, &str)]) -> Output {
+    program().args(args).envs(env.iter().copied()).output().unwrap()
 }
 
 /// Checks the exit code, and that standard error contains `error`.
@@ -101,7 +106,7 @@ fn an_empty_or_surplus_argument_is_refused_before_any_request() {
     }
 }
 
-/// Fault: `watch` waits forever, and the other commands report a timeout without the address.
+/// Fault: a command waits in silence, gives up where etcdctl waits, or reports a timeout without the address.
 #[test]
 fn an_unreachable_server_is_reported_with_its_address() {
     // Bound but not listening: the port refuses connections, and no other process can take it.
@@ -111,14 +116,41 @@ fn an_unreachable_server_is_reported_with_its_address() {
     let endpoint = format!("--endpoints={address}");
     let message =
         format!("Error: cannot connect to {address}: connection refused\nCheck that the server is running");
+    let patient = [
+        "user add root:secret",
+        "role add reader",
+        "watch a",
+        "lock a",
+        "lock --timeout=1h a",
+        "elect a b",
+        "elect -l a",
+        "lease keep-alive 1f",
+        "snapshot save /no/such",
+    ];
+    let waiting = patient.map(|command| {
+        let mut program = program();
+        program.arg(&endpoint).args(command.split(' '));
+        (command, program.stderr(Stdio::piped()).spawn().unwrap())
+    });
+    let notices = waiting.map(|(command, mut child)| {
+        let mut line = String::new();
+        let stderr = child.stderr.as_mut().unwrap();
+        BufReader::new(stderr).read_line(&mut line).unwrap();
+        child.kill().unwrap();
+        child.wait().unwrap();
+        (command, line)
+    });
+    let notice = format!("Still waiting for the server: cannot connect to {address}: connection refused\n");
+    assert_eq!(notices, patient.map(|command| (command, notice.clone())));
     for (command, code) in [
         ("get a", 1),
-        ("watch a", 2),
-        ("lock a", 1),
-        ("elect a b", 1),
-        ("elect -l a", 1),
-        ("lease keep-alive 1f", 2),
-        ("snapshot save /no/such", 5),
+        ("lock --timeout=0 a", 1),
+        ("--command-timeout=1ms watch a", 2),
+        ("--command-timeout=1ms lock a", 1),
+        ("--command-timeout=1ms elect a b", 1),
+        ("--command-timeout=1ms elect -l a", 1),
+        ("--command-timeout=1ms lease keep-alive 1f", 2),
+        ("--user=a:b snapshot save /no/such", 5),
         ("--user=a:b get a", 2),
     ] {
         let args: Vec<&str> = [&*endpoint].into_iter().chain(command.split(' ')).collect();

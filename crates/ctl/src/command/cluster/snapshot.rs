@@ -83,7 +83,6 @@ async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Resu
         })?;
     log("info", "created temporary db file", &[("path", part)]);
     let begin = Instant::now();
-    let client = client.with_timeout(None);
     let preparing = |elapsed: Duration| format!("The member prepares the snapshot: {} s", elapsed.as_secs());
     let stream = progress::during(client.snapshot_with_warning(), preparing).await;
     let (mut stream, warning) = stream?;

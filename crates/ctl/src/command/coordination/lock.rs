@@ -97,7 +97,10 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         for_lock: flags.timeout,
         for_call: context.timeout,
     };
-    let client = context.client_without_timeout().await?;
+    let client = match flags.timeout {
+        Some(timeout) => context.client_within(timeout.max(context.timeout)).await?,
+        None => context.client_without_timeout().await?,
+    };
     let (session, mut signals) = patience.answer(turn::begin(&client, ttl)).await??;
     let mutex = tokio::select! {
         mutex = wait_for_turn(&session, name, patience.acquire(&session, name)) => mutex?,
