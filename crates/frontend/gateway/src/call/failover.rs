@@ -133,11 +133,14 @@ mod tests {
             ("app grpc-java-netty/1.51.0", false, [true, true, false]),
             ("quorate-client/failover tonic/0.14.2", false, [true; 3]),
             ("quorate-client/single tonic/0.14.2", false, [false, true, true]),
+            // Through a gRPC proxy.
+            ("grpc-python/1.60.0 quorate-client/failover", false, [true; 3]),
+            ("grpc-go/1.72.1 quorate-client/single", true, [false, true, true]),
             ("tonic/0.14.2", false, [false; 3]),
             ("grpc-python-asyncio/1.60.0 grpc-c/37.0.0", false, [false; 3]),
         ] {
             let client = Failover::new();
-            client.identify(|| Library::of(Some(user_agent.as_bytes()), has_version));
+            client.identify(|| Library::of_connection(Some(user_agent.as_bytes()), has_version));
             let leaves = [Cause::Lag, Cause::CutOff, Cause::Outage]
                 .map(|cause| client.patience(Some(cause)) == Patience::Leaves);
             assert_eq!(leaves, expected, "{user_agent}");

@@ -250,7 +250,7 @@ impl DirectCalls for KvCalls {
         let failover = &self.connection.failover;
         failover.identify(|| {
             let user_agent = head.fields().find(|(name, _)| *name == b"user-agent");
-            Library::of(
+            Library::of_connection(
                 user_agent.map(|(_, value)| value),
                 head.known(Known::ClientApiVersion).is_some(),
             )

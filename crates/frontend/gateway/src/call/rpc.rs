@@ -55,7 +55,13 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
     }
     let (loss, failover) = (&rpc_thread.shared.quorum_loss, &connection.failover);
     if matches!(request.body(), RequestSource::Wire(_)) {
-        failover.identify(|| Library::from_headers(request.headers()));
+        failover.identify(|| {
+            let headers = request.headers();
+            let user_agent = headers
+                .get(http::header::USER_AGENT)
+                .map(|agent| agent.as_bytes());
+            Library::of_connection(user_agent, headers.contains_key("client-api-version"))
+        });
     }
     let signature = failover
         .may_return()

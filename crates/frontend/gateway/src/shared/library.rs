@@ -23,9 +23,18 @@ pub(crate) enum Library {
 }
 
 impl Library {
+    /// Returns the library that has made a call, and that gets its errors.
     pub(crate) fn from_headers(headers: &HeaderMap) -> Library {
         let user_agent = headers.get(header::USER_AGENT).map(HeaderValue::as_bytes);
-        Library::of(user_agent, headers.contains_key("client-api-version"))
+        let mut known = Library::named_in(user_agent, headers.contains_key("client-api-version"));
+        known.next().unwrap_or(Library::Unknown)
+    }
+
+    /// Returns the library that has opened the connection of a call. A gRPC proxy appends its name to that of the caller,
+    /// and shares the connection among callers of all kinds.
+    pub(crate) fn of_connection(user_agent: Option<&[u8]>, has_version: bool) -> Library {
+        let mut known = Library::named_in(user_agent, has_version);
+        known.next_back().unwrap_or(Library::Unknown)
     }
 
     /// Returns whether it gets a new token by itself when a stream has been rejected.
@@ -34,9 +43,9 @@ impl Library {
     }
 
     /// `has_version` tells whether the call has the header `client-api-version`.
-    pub(crate) fn of(user_agent: Option<&[u8]>, has_version: bool) -> Library {
+    fn named_in(user_agent: Option<&[u8]>, has_version: bool) -> impl DoubleEndedIterator<Item = Library> {
         let products = user_agent.unwrap_or_default().split(|byte| *byte == b' ');
-        let mut known = products.filter_map(|product| match product {
+        products.filter_map(move |product| match product {
             b"quorate-client/single" => Some(Library::Quorate {
                 has_other_endpoints: false,
             }),
@@ -48,7 +57,6 @@ impl Library {
             _ if product.starts_with(b"grpc-node-js/") => Some(Library::Node),
             _ if product.starts_with(b"grpc-python/") => Some(Library::Python),
             _ => None,
-        });
-        known.next().unwrap_or(Library::Unknown)
+        })
     }
 }
