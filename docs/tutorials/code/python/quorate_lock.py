@@ -1,7 +1,8 @@
 """A lock for pyetcd that has at most one holder, and a fencing token.
 
 It uses the same keys as Go's clientv3 and `quoratectl lock`, so all of them exclude each other. Create the client with a
-`timeout`, so that a request to a dead member ends.
+`timeout`, so that a request to a dead member ends. After an error, pyetcd avoids a member for five minutes, which no
+lease outlasts. `lock` shortens that to two seconds for the client that it is given.
 """
 
 import contextlib
@@ -15,8 +16,11 @@ from typing import Any
 import grpc  # type: ignore[import-not-found, import-untyped, unused-ignore]
 import pyetcd  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
-_ERRORS = (pyetcd.Etcd3Exception, grpc.RpcError)
+# A client with one member raises ValueError while it avoids that member.
+_ERRORS = (pyetcd.Etcd3Exception, grpc.RpcError, ValueError)
 _RETRY_PAUSE = 0.2
+# Longer than the pause between renewals, so that the next one goes to another member if there is one.
+_AVOIDANCE = 2
 
 
 class LockTimeoutError(Exception):
@@ -47,6 +51,8 @@ def lock(client: Any, name: str, ttl: int = 10, timeout: float | None = None) ->
     """
     if ttl < 3:
         raise ValueError("ttl must be at least 3 seconds")
+    for endpoint in client.endpoints.values():
+        endpoint.time_retry = min(endpoint.time_retry, _AVOIDANCE)
     give_up = math.inf if timeout is None else time.monotonic() + timeout
     with _session(client, name, ttl) as (key, lost):
         token = _acquire(client, name, key, lost, give_up)

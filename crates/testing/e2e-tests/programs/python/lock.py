@@ -57,6 +57,20 @@ def a_holder_notices(loss):
     assert outcome(hold) is LockLostError
 
 
+def fail(client):
+    """Puts the client into its state after a broken connection."""
+    client.endpoint_in_use.fail()
+    client._clear_old_stubs()
+
+
+def a_holder_outlasts_an_error():
+    client = connect()
+    with lock(client, "error", ttl=8) as held:
+        fail(client)
+        assert not held.lost.wait(9)
+
+
 holders_take_turns()
+a_holder_outlasts_an_error()
 a_holder_notices(lambda client, holder: client.delete(holder.key))
 a_holder_notices(lambda client, holder: client.revoke_lease(holder.lease_id))
