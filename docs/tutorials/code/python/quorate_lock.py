@@ -24,7 +24,7 @@ _AVOIDANCE = 2
 
 
 class LockTimeoutError(Exception):
-    """The lock was not acquired in time."""
+    """Another program still had the lock when the time was up."""
 
 
 class LockLostError(Exception):
@@ -55,7 +55,7 @@ def lock(client: Any, name: str, ttl: int = 10, timeout: float | None = None) ->
         endpoint.time_retry = min(endpoint.time_retry, _AVOIDANCE)
     give_up = math.inf if timeout is None else time.monotonic() + timeout
     with _session(client, name, ttl) as (key, lost):
-        token = _acquire(client, name, key, lost, give_up)
+        token = _acquire(client, name, key, lost, give_up, ttl)
         yield Held(token, client.transactions.create(key) == token, lost)
         if lost.is_set():
             raise LockLostError(name)
@@ -111,23 +111,28 @@ def _retry[T](request: Callable[[], T], seconds: float) -> T:
             time.sleep(_RETRY_PAUSE)
 
 
-def _acquire(client: Any, name: str, key: bytes, lost: threading.Event, give_up: float) -> int:
+def _acquire(client: Any, name: str, key: bytes, lost: threading.Event, give_up: float, ttl: int) -> int:
     """Waits until `key` is the oldest in the queue. Returns the revision that created it."""
+
+    def read_queue() -> Any:
+        if lost.is_set():
+            raise LockLostError(name)
+        return client.get_prefix_response(f"{name}/", sort_order="ascend", sort_target="create")
+
     while True:
-        try:
-            queue = client.get_prefix_response(f"{name}/", sort_order="ascend", sort_target="create")
-            keys = [kv.key for kv in queue.kvs]
-            if key not in keys or lost.is_set():
-                raise LockLostError(name)
-            place = keys.index(key)
-            if place == 0:
-                return int(queue.kvs[0].create_revision)
-            # Waits for the one ahead only, so that a release does not wake all of them. The limit ends a dead watch.
-            patience = min(5, give_up - time.monotonic())
-            if patience > 0:
-                client.watch_once_response(keys[place - 1], patience, start_revision=queue.header.revision + 1)
-        except _ERRORS as error:
-            if lost.wait(_RETRY_PAUSE):
-                raise LockLostError(name) from error
-        if time.monotonic() >= give_up:
+        queue = _retry(read_queue, ttl)
+        keys = [kv.key for kv in queue.kvs]
+        if key not in keys or lost.is_set():
+            raise LockLostError(name)
+        place = keys.index(key)
+        if place == 0:
+            return int(queue.kvs[0].create_revision)
+        # Only a read shows that the lock is taken. After an error, the caller would skip a job that nobody runs.
+        left = give_up - time.monotonic()
+        if left <= 0:
             raise LockTimeoutError(name)
+        try:
+            # Waits for the one ahead only, so that a release does not wake all of them. The limit ends a dead watch.
+            client.watch_once_response(keys[place - 1], min(5, left), start_revision=queue.header.revision + 1)
+        except _ERRORS:
+            lost.wait(_RETRY_PAUSE)

@@ -70,7 +70,20 @@ def a_holder_outlasts_an_error():
         assert not held.lost.wait(9)
 
 
+def a_failed_read_is_no_holder():
+    client = connect()
+
+    def read_fails_once(*_, **__):
+        del client.get_prefix_response
+        raise pyetcd.exceptions.ConnectionFailedError
+
+    client.get_prefix_response = read_fails_once
+    with lock(client, "free", timeout=0):
+        pass
+
+
 holders_take_turns()
+a_failed_read_is_no_holder()
 a_holder_outlasts_an_error()
 a_holder_notices(lambda client, holder: client.delete(holder.key))
 a_holder_notices(lambda client, holder: client.revoke_lease(holder.lease_id))
