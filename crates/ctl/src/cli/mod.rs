@@ -169,6 +169,9 @@ impl Command {
 pub(crate) fn parse(args: Vec<OsString>) -> Result<Invocation> {
     let mut args = grammar::accept_version_flag(args);
     let matches = matches(&args)?;
+    if let Some(flags) = matches.subcommand_matches("lock") {
+        lock::check_order(flags).map_err(Failure::settings)?;
+    }
     let has_format_flag = matches.value_source("write_out") == Some(ValueSource::CommandLine);
     let from_environment = environment(&matches)?;
     let matches = if from_environment.is_empty() {

@@ -191,6 +191,20 @@ fn flags_of_other_commands_get_advice() {
     check(&["lock", "--tll", "1", "a"], 1, "Did you mean '--ttl'?");
 }
 
+/// Fault: `lock` takes `--timeout` away from its job.
+#[test]
+fn a_timeout_after_the_job_is_refused() {
+    for (line, error) in [
+        ("a job --timeout 30", "put -- before that command"),
+        ("--timeout=0 a job x --timeout=30", "put -- before that command"),
+        ("a --timeout 30 job", "invalid endpoint"),
+        ("--timeout=0 a -- job --timeout 30", "invalid endpoint"),
+    ] {
+        let args = ["--endpoints=nowhere", "lock"].into_iter().chain(line.split(' '));
+        check(&Vec::from_iter(args), 128, error);
+    }
+}
+
 #[test]
 fn ttls_take_units() {
     for command in [

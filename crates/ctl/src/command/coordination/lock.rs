@@ -9,7 +9,7 @@ use crate::go::{io_error, quote};
 use crate::grammar::{parse_seconds, parse_ttl};
 use crate::job::{self, Event, Job, Signals, Supervisor};
 use crate::manual::Page;
-use clap::Args;
+use clap::{ArgMatches, Args};
 use client::{Mutex, Session};
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -75,6 +75,19 @@ impl Flags {
             self.supervisor = Some(Supervisor::fork(command)?);
         }
         Ok(())
+    }
+}
+
+/// Refuses a `--timeout` that may be meant for the job, because many programs have one. etcdctl refuses it too.
+pub(crate) fn check_order(flags: &ArgMatches) -> Result<(), &'static str> {
+    let program = flags.indices_of("args").and_then(|mut words| words.nth(1));
+    let timeout = flags.indices_of("timeout").and_then(Iterator::max);
+    match program.zip(timeout) {
+        Some((program, timeout)) if timeout > program => Err(
+            "--timeout follows the command\nIf the flag is meant for your command, put -- before that command. If it is \
+             meant for the lock, put it before the lock's name.",
+        ),
+        _ => Ok(()),
     }
 }
 
