@@ -16,20 +16,11 @@ pub(super) const REMEMBERED: Duration = Duration::from_secs(24 * 3600);
 /// Services that a problem names.
 const NAMED_MAX: usize = 3;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
-    Instance,
-    /// The key is named after its lease, and this member does not know how it was created.
-    InstanceOrCandidate,
-}
-
 #[derive(Clone, Default)]
 struct Service {
     label: String,
     instances: i64,
     expired: u64,
-    /// Whether it is known not to be an election, whose end would be no outage.
-    is_confirmed: bool,
     empty_since: Option<Duration>,
 }
 
@@ -60,7 +51,7 @@ impl Census {
         Some((group, listed.len(), &key[..parent.len().max(listed.len())]))
     }
 
-    pub(super) fn add(&mut self, key: &[u8], role: Role) {
+    pub(super) fn add(&mut self, key: &[u8]) {
         let Some((group, listed_len, prefix)) = self.locate(key) else {
             return;
         };
@@ -73,10 +64,7 @@ impl Census {
             group.services.insert(prefix.to_vec(), service);
         }
         match group.services.get_mut(prefix) {
-            Some(service) => {
-                service.instances += 1;
-                service.is_confirmed |= role == Role::Instance;
-            }
+            Some(service) => service.instances += 1,
             None => group.omitted += 1,
         }
     }
@@ -127,10 +115,9 @@ impl Services {
     /// Takes the result of a count. Nothing may have changed since [`Services::census`].
     pub(super) fn update(&mut self, mut census: Census, now: Duration) {
         for group in census.0.values_mut() {
-            group.services.retain(|_, service| {
+            for service in group.services.values_mut() {
                 service.empty_since = (service.instances == 0).then(|| service.empty_since.unwrap_or(now));
-                service.instances > 0 || service.is_confirmed
-            });
+            }
         }
         (self.last, self.is_counted) = (census, true);
     }

@@ -9,8 +9,8 @@ mod tests;
 
 use crate::monitor::Monitor;
 use attribution::pb::leased_key::Origin;
+use census::Census;
 pub(crate) use census::Services;
-use census::{Census, Role};
 use model::KeyRange;
 use mvcc::{FoundVersion, Read};
 use std::ops::ControlFlow;
@@ -67,8 +67,8 @@ fn count(monitor: &Monitor) -> mvcc::Result<Option<Census>> {
         view.visit(&KeyRange::prefix(prefix.into()), 0, &mut |version| {
             key.clear();
             key.extend(version.key());
-            if let Some(role) = role(monitor, version)? {
-                census.add(&key, role);
+            if may_be_instance(monitor, version)? {
+                census.add(&key);
             }
             visited += 1;
             Ok(
@@ -82,19 +82,20 @@ fn count(monitor: &Monitor) -> mvcc::Result<Option<Census>> {
     Ok((!monitor.frontend.is_stopping()).then_some(census))
 }
 
-/// Returns `None` for a key that is certainly no instance.
-fn role(monitor: &Monitor, version: FoundVersion<'_>) -> mvcc::Result<Option<Role>> {
+/// After a restart, an election's candidate looks like an instance that is named after its lease. Both count, because a
+/// false alert is better than a service that dies unnoticed.
+fn may_be_instance(monitor: &Monitor, version: FoundVersion<'_>) -> mvcc::Result<bool> {
     let lease = version.lease()?;
     if lease == 0 {
-        return Ok(None);
+        return Ok(false);
     }
     if attribution::lock_name(version.key(), lease).is_none() {
-        return Ok(Some(Role::Instance));
+        return Ok(true);
     }
     let origin = monitor.node.ledger().lock().origin(version.key());
     Ok(match origin {
-        Origin::Registration => Some(Role::Instance),
-        Origin::Unknown if !version.full()?.value()?.is_empty() => Some(Role::InstanceOrCandidate),
-        Origin::Unknown | Origin::Campaign => None,
+        Origin::Registration => true,
+        Origin::Unknown => !version.full()?.value()?.is_empty(),
+        Origin::Campaign => false,
     })
 }

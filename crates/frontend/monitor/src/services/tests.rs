@@ -1,4 +1,4 @@
-use super::census::{NAME_BYTES_MAX, REMEMBERED, Role, SERVICES_MAX, Services};
+use super::census::{NAME_BYTES_MAX, REMEMBERED, SERVICES_MAX, Services};
 use std::time::Duration;
 
 fn listing(prefixes: &[&str]) -> Services {
@@ -8,7 +8,7 @@ fn listing(prefixes: &[&str]) -> Services {
 fn count(services: &mut Services, keys: &[impl AsRef<[u8]>]) {
     let mut census = services.census();
     for key in keys {
-        census.add(key.as_ref(), Role::Instance);
+        census.add(key.as_ref());
     }
     services.update(census, Duration::ZERO);
 }
@@ -100,16 +100,15 @@ fn a_service_without_instances_reports_zero() {
     assert_eq!(shown(&services), [("s/b/", 1), ("s/vital/", 0)]);
 }
 
-/// Fault: after a restart, the end of an election looks like an outage.
+/// Fault: a service whose keys look like those of an election dies without a trace.
 #[test]
-fn a_possible_election_leaves_no_zero() {
+fn a_service_that_is_named_after_its_lease_leaves_a_zero() {
     let mut services = listing(&["s/"]);
-    let mut census = services.census();
-    census.add(b"s/leader/7b", Role::InstanceOrCandidate);
-    services.update(census, Duration::ZERO);
-    assert_eq!(shown(&services), [("s/leader/", 1)]);
+    count(&mut services, &["s/hex/7b"]);
     count(&mut services, &["s/web/1"]);
-    assert_eq!(shown(&services), [("s/web/", 1)]);
+    services.expired(b"s/hex/7b");
+    assert_eq!(shown(&services), [("s/hex/", 0), ("s/web/", 1)]);
+    assert_eq!(services.series()[0].expired, 1);
 }
 
 /// Fault: a client that invents services floods Prometheus, or displaces the real ones.
