@@ -75,6 +75,8 @@ pub(crate) struct Series<'a> {
     pub(crate) label: &'a str,
     pub(crate) instances: i64,
     pub(crate) expired: u64,
+    /// Whether it stands for a listed prefix, which can be a service or the parent of services.
+    is_placeholder: bool,
 }
 
 /// The result of the last count.
@@ -150,6 +152,7 @@ impl Services {
                 label: &service.label,
                 instances: service.instances,
                 expired: service.expired,
+                is_placeholder: false,
             }));
             let from_here = self.last.0.range::<Vec<u8>, _>(listed..);
             let mut nested = from_here.take_while(|(other, _)| other.starts_with(listed));
@@ -158,6 +161,7 @@ impl Services {
                     label: &group.label,
                     instances: 0,
                     expired: 0,
+                    is_placeholder: true,
                 });
             }
         }
@@ -170,14 +174,19 @@ impl Services {
     }
 
     pub(crate) fn finding(&self) -> Option<Finding> {
-        let empty = self.series().into_iter().filter(|series| series.instances == 0);
-        let labels = BTreeSet::from_iter(empty.map(|series| series.label));
+        let mut empty = self.series();
+        empty.retain(|series| series.instances == 0);
+        let (one, many) = match empty.iter().all(|series| series.is_placeholder) {
+            true => ("monitored prefix", "monitored prefixes"),
+            false => ("service", "services"),
+        };
+        let labels = BTreeSet::from_iter(empty.iter().map(|series| series.label));
         let named = Vec::from_iter(labels.iter().copied().take(NAMED_MAX)).join(", ");
         Some(Kind::ServiceDown.found(match labels.len() {
             0 => return None,
-            1 => format!("service {named} has no instances"),
-            2..=NAMED_MAX => format!("services {named} have no instances"),
-            all => format!("services {named} and {} more have no instances", all - NAMED_MAX),
+            1 => format!("{one} {named} has no instances"),
+            2..=NAMED_MAX => format!("{many} {named} have no instances"),
+            all => format!("{many} {named} and {} more have no instances", all - NAMED_MAX),
         }))
     }
 }

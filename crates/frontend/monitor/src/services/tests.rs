@@ -98,6 +98,10 @@ fn a_service_without_instances_reports_zero() {
 
     services.forget_retired(REMEMBERED);
     assert_eq!(shown(&services), [("s/b/", 1), ("s/vital/", 0)]);
+    assert_eq!(
+        services.finding().unwrap().detail,
+        "monitored prefix s/vital/ has no instances"
+    );
 }
 
 /// Fault: a service whose keys look like those of an election dies without a trace.
