@@ -14,16 +14,29 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the URLs at which a member is expected to respond, without those at which a login would lack TLS.
 ///
-/// A member in a container can advertise one URL to its network, and a loopback URL to its host. Nobody reaches both, so
+/// A member in a container can advertise one URL to its network, and another to its host. Few clients reach both, so
 /// the one that works here stands for the member.
 pub(crate) async fn urls(options: &Options, member: &Member) -> Vec<String> {
     let urls = options.usable(&member.client_urls);
-    let local = urls.iter().filter(|url| is_local(url)).count();
-    if local == 0 || local == urls.len() {
+    if !are_for_several_networks(&urls, resolves).await {
         return urls;
     }
     let found = find(options, member.id, &urls).await;
     found.map_or(urls, |(url, _)| vec![url])
+}
+
+/// Returns whether only some URLs are local, or only some have a name that this machine knows.
+async fn are_for_several_networks(urls: &[String], resolves: impl AsyncFn(&str) -> bool) -> bool {
+    let are_mixed = |found: Vec<bool>| found.contains(&true) && found.contains(&false);
+    if are_mixed(urls.iter().map(|url| is_local(url)).collect()) {
+        return true;
+    }
+    let hosts = Vec::from_iter(urls.iter().filter_map(|url| host(url)));
+    hosts.len() > 1 && are_mixed(join_all(hosts.iter().map(|host| resolves(host))).await)
+}
+
+async fn resolves(host: &str) -> bool {
+    matches!(timeout(LOOKUP_TIMEOUT, lookup_host((host, 0))).await, Ok(Ok(_)))
 }
 
 /// Returns the first URL at which the member responds, and its status, or the reason why there is none.
@@ -75,8 +88,6 @@ fn is_local(url: &str) -> bool {
 
 /// Warns if this machine can resolve none of the members' client URLs. Healthy members would then all seem to be down.
 pub(crate) async fn warn_if_unresolvable(urls: &[String]) {
-    let resolves =
-        async |host: &str| matches!(timeout(LOOKUP_TIMEOUT, lookup_host((host, 0))).await, Ok(Ok(_)));
     if let Some(warning) = warning(urls, resolves).await {
         print_error!("Warning: {warning}");
     }
@@ -99,6 +110,21 @@ async fn warning(urls: &[String], resolves: impl AsyncFn(&str) -> bool) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Fault: a member seems unhealthy because of a URL that is meant for other machines.
+    #[tokio::test]
+    async fn one_url_stands_for_a_member_in_several_networks() {
+        for (urls, expected) in [
+            ("http://node1:2379 http://127.0.0.1:12379", true),
+            ("http://node1:2379 http://10.0.0.1:12379", true),
+            ("http://10.0.0.2:2379 http://10.0.0.1:12379", false),
+            ("http://node1:2379", false),
+        ] {
+            let urls = Vec::from_iter(urls.split(' ').map(str::to_owned));
+            let found = are_for_several_networks(&urls, async |host| host != "node1").await;
+            assert_eq!(found, expected, "{urls:?}");
+        }
+    }
 
     #[tokio::test]
     async fn only_a_cluster_without_any_known_name_gets_the_warning() {
