@@ -86,6 +86,17 @@ fn is_local(url: &str) -> bool {
     host(url).is_some_and(|host| host == "localhost" || host.parse().is_ok_and(is_own))
 }
 
+/// Returns the warning for a member that `--cluster` leaves out, as etcdctl does, because it has no client URL yet.
+pub(crate) fn unstarted(member: &Member) -> Option<String> {
+    member.client_urls.is_empty().then(|| {
+        let peer_urls = member.peer_urls.join(",");
+        format!(
+            "member {:x} ({peer_urls}) has never started, and is left out.",
+            member.id
+        )
+    })
+}
+
 /// Warns if this machine can resolve none of the members' client URLs. Healthy members would then all seem to be down.
 pub(crate) async fn warn_if_unresolvable(urls: &[String]) {
     if let Some(warning) = warning(urls, resolves).await {
@@ -124,6 +135,19 @@ mod tests {
             let found = are_for_several_networks(&urls, async |host| host != "node1").await;
             assert_eq!(found, expected, "{urls:?}");
         }
+    }
+
+    /// Fault: a health check seems to confirm a new member that has not started.
+    #[test]
+    fn a_member_without_a_client_url_is_named() {
+        let mut member = Member {
+            id: 0x4f,
+            peer_urls: vec!["http://m4:2380".into()],
+            ..Default::default()
+        };
+        assert!(unstarted(&member).unwrap().contains("4f (http://m4:2380)"));
+        member.client_urls.push("http://m4:2379".into());
+        assert_eq!(unstarted(&member), None);
     }
 
     #[tokio::test]

@@ -270,6 +270,9 @@ impl Context {
             ))
             .because(error)
         })?;
+        for warning in members.members.iter().filter_map(crate::advertised::unstarted) {
+            print_error!("Warning: {warning}");
+        }
         let urls = members.members.iter().map(|member| self.client_urls(member));
         let urls = futures::future::join_all(urls).await.concat();
         crate::advertised::warn_if_unresolvable(&urls).await;
