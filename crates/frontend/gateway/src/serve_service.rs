@@ -12,7 +12,7 @@ use crate::transport::body::grpc_frames::GrpcFrameParser;
 use crate::transport::body::limited_body::LimitedBody;
 use crate::transport::client::{Client, Phase, Transport};
 use crate::transport::content_type::is_call;
-use crate::transport::{refusal, request_path, threads};
+use crate::transport::{proxied_certificate, refusal, request_path, threads};
 use admission::memory::{CallCharge, Charge, ConnectionMemory, SMALL_BYTES};
 use api::methods::{Effect, Kind, Rpc};
 use api::outcome::Outcome;
@@ -61,6 +61,7 @@ where
     let threads = threads.collect();
     let rejections = Arc::new(Rejections::default());
     let transport = Transport::new(options, Arc::clone(&rejections));
+    let certificates = Arc::clone(&transport.certificates);
     let shutdown = async {
         let mut shutdown = std::pin::pin!(shutdown);
         while tokio::time::timeout(UNNAMED_INTERVAL, &mut shutdown)
@@ -68,6 +69,7 @@ where
             .is_err()
         {
             rejections.log_unnamed();
+            certificates.review(monitor::time_ms());
         }
     };
     threads::serve(transport, threads, listeners, 0, shutdown).await
@@ -118,6 +120,9 @@ impl Connection {
         // A newer server behind the service can have more methods.
         let kind = method.map_or(Kind::BidiStream, Rpc::kind);
         let (mut parts, body) = request.into_parts();
+        if method == Some(Rpc::LeaseKeepAlive) {
+            proxied_certificate::report(&self.client, &mut parts.headers);
+        }
         let bytes_max = transport.options.message_bytes_max();
         let body = LimitedBody::new(body, &mut parts.headers, kind, bytes_max, Arc::clone(memory));
         let (body, _request_charge) = match kind {

@@ -127,10 +127,12 @@ impl Secure for Handshakes {
         let revocations = self.0.revocations();
         Box::pin(async move {
             let stream = tls::explain_handshake(handshake).await?;
+            let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+            let certificate = certificate.and_then(tls::Certificate::parse);
             Ok(TlsConnection {
                 stream: Box::new(revocations.guard(stream, |stream| stream.get_ref().1, from)),
                 common_name: None,
-                validity: None,
+                validity: certificate.map(|certificate| certificate.not_before..=certificate.not_after),
             })
         })
     }

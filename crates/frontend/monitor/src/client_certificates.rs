@@ -40,7 +40,7 @@ struct Usage {
 
 #[derive(Default)]
 struct Table {
-    /// The limit on connections bounds it.
+    /// The limits on connections and their calls bound it.
     connected: BTreeMap<Arc<Presented>, Usage>,
     disconnected: BTreeMap<Arc<Presented>, Usage>,
     /// As of the last review, the time that is left for the first certificate that expires soon.
@@ -137,7 +137,7 @@ impl ClientCertificates {
     }
 
     /// Updates the problem, and logs each certificate that expires soon once a day.
-    pub(crate) fn review(&self, time_ms: i64) {
+    pub fn review(&self, time_ms: i64) {
         let due = self.0.lock().review(time_ms);
         for certificate in due {
             tracing::warn!(

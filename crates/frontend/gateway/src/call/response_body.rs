@@ -97,6 +97,8 @@ pub(super) struct StreamChecks {
     pub(super) attempt: Option<Box<Attempt>>,
     /// A stream cannot replace its token, so an open one counts as a use of it.
     pub _token: Option<Box<auth::TokenHold>>,
+    /// The certificate of a client behind a proxy.
+    pub _certificate: Option<Box<monitor::CertificateUse>>,
 }
 
 /// What is known about a unary call, for the reports about slow and rejected ones.

@@ -19,6 +19,7 @@ use crate::shared::refused_calls::CallSignature;
 use crate::status::status;
 use crate::transport::body::client_body::ClientBody;
 use crate::transport::body::limited_body::LimitedBody;
+use crate::transport::proxied_certificate;
 use crate::transport::refusal::is_refusal;
 use admission::memory::CallCharge;
 use api::methods::{Kind, Memory, Permission, Recheck, Rpc, RpcService};
@@ -136,6 +137,8 @@ async fn call_method(
     };
     let timeout = timeout(request.headers());
     let token = hold_token(connection, method, &request);
+    let certificate =
+        (method == Rpc::LeaseKeepAlive).then(|| proxied_certificate::note(client, request.headers()));
     let (mut parts, source) = request.into_parts();
     let (rpc, account) = (Arc::clone(rpc_thread), call.account.clone());
     let body = RequestBody::new(
@@ -179,6 +182,7 @@ async fn call_method(
             permission: kept.permission,
             attempt: kept.attempt,
             _token: token.map(Box::new),
+            _certificate: certificate.flatten().map(Box::new),
         };
         RpcBody::response(call, client, Some(charge), response, Some(checks), None)
     };

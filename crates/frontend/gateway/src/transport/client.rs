@@ -10,6 +10,7 @@ use admission::memory::{Charge, ConnectionMemory, MemoryAccount};
 use monitor::{CertificateUse, ClientCertificates};
 use parking_lot::Mutex;
 use rejections::Rejections;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -74,6 +75,11 @@ impl Client {
     /// Returns whether the connection's listener accepts gRPC calls.
     pub fn accepts_grpc(&self) -> bool {
         matches!(self.protocols, AllowedProtocols::All | AllowedProtocols::Grpc)
+    }
+
+    /// Returns the validity of the client's verified certificate, in seconds since 1970.
+    pub fn certificate_validity(&self) -> Option<&RangeInclusive<i64>> {
+        self.certificate.as_ref()?.validity.as_ref()
     }
 
     /// Returns the user that the client's certificate names, if certificates identify users.

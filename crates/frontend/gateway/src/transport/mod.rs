@@ -14,6 +14,7 @@ pub(crate) mod http1;
 pub(crate) mod http2;
 pub(crate) mod preface_timeout;
 mod protocol;
+pub(crate) mod proxied_certificate;
 pub(crate) mod refusal;
 pub(crate) mod request_path;
 pub(crate) mod slots;
