@@ -1,4 +1,6 @@
 //! The `grpc.health.v1` service. It reports the status of the whole server under the empty service name.
+//!
+//! A member that cannot call its leader is not serving: it answers reads, but the leases of its clients would expire.
 
 use crate::messages::responses::Responses;
 use crate::shared::Shared;
@@ -13,7 +15,8 @@ pub(crate) struct Health(pub Arc<Shared>);
 
 impl Shared {
     fn serving(&self, defragmentations: usize) -> HealthCheckResponse {
-        let serving = defragmentations == 0 || !self.options.not_serving_on_defragment;
+        let serving = (defragmentations == 0 || !self.options.not_serving_on_defragment)
+            && !*self.node.unreachable_leader_watch().borrow();
         response(if serving {
             ServingStatus::Serving
         } else {
@@ -56,14 +59,18 @@ impl health_server::Health for Health {
             ))));
         }
         let running = self.0.defragmenting.subscribe();
-        let state = (Arc::clone(&self.0), running, None);
-        let changes = stream::unfold(state, |(shared, mut running, last)| async move {
+        let unreachable = self.0.node.unreachable_leader_watch();
+        let state = (Arc::clone(&self.0), running, unreachable, None);
+        let changes = stream::unfold(state, |(shared, mut running, mut unreachable, last)| async move {
             loop {
                 let now = shared.serving(*running.borrow_and_update());
                 if last.as_ref() != Some(&now) {
-                    return Some((Ok(now), (shared, running, Some(now))));
+                    return Some((Ok(now), (shared, running, unreachable, Some(now))));
                 }
-                running.changed().await.ok()?;
+                tokio::select! {
+                    changed = running.changed() => changed.ok()?,
+                    changed = unreachable.changed() => changed.ok()?,
+                }
             }
         });
         Ok(Response::new(Box::pin(changes)))

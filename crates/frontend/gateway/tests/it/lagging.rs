@@ -1,4 +1,4 @@
-//! A follower that lags behind its leader.
+//! A follower that lags behind its leader, or cannot call it.
 
 use crate::support::{MEMBER, Server, within};
 use api::etcdserverpb::watch_client::WatchClient;
@@ -12,6 +12,9 @@ use raft_engine::wire::{put_bytes, put_number};
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Streaming;
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_client::HealthClient;
 
 /// Blocks the apply thread while it is locked.
 #[derive(Default)]
@@ -114,5 +117,33 @@ async fn clients_are_sent_away_until_the_member_has_caught_up() {
         }
     })
     .await;
+    server.stop().await;
+}
+
+/// Catches: a proxy or a load balancer keeps its clients at a member that cannot renew their leases.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_cannot_call_its_leader_is_not_serving() {
+    let server = Server::with_node(Options::default(), |_| {}).await;
+    let mut health = HealthClient::new(server.channel().await);
+    let changes = health.watch(HealthCheckRequest::default()).await;
+    let mut changes = changes.unwrap().into_inner();
+    let mut next = async || within(changes.message()).await.unwrap().unwrap().status();
+    assert_eq!(next().await, ServingStatus::Serving);
+    let second = pb::MemberAddRequest {
+        peer_urls: vec!["http://127.0.0.1:1".into()],
+        is_learner: false,
+    };
+    server.cluster().await.member_add(second).await.unwrap();
+    within(server.node.leader_watch().wait_for(Option::is_none))
+        .await
+        .unwrap();
+
+    let leader = tokio::spawn(lead(server.node.raft().clone()));
+    assert_eq!(next().await, ServingStatus::NotServing);
+    let checked = health.check(HealthCheckRequest::default()).await.unwrap();
+    assert_eq!(checked.get_ref().status(), ServingStatus::NotServing);
+    leader.abort();
+    assert_eq!(next().await, ServingStatus::Serving);
+    drop(changes);
     server.stop().await;
 }
