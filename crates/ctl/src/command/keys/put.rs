@@ -8,8 +8,8 @@ use crate::manual::Page;
 use crate::print::Report;
 use bytes::Bytes;
 use clap::Args;
+use client::Outcome;
 use client::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, PutRequest};
-use model::Rejection;
 use std::ffi::OsString;
 use std::io::Read;
 /// Documentation of the command.
@@ -72,12 +72,10 @@ pub async fn run(context: &Context, mut flags: Flags) -> Result {
     }
     let lease = request.lease;
     let response = client.put(request).await;
-    // After other errors, the key may have been written.
-    if ttl.is_some()
-        && response
-            .as_ref()
-            .is_err_and(|error| error.is(Rejection::PermissionDenied))
-    {
+    // After other errors, the key may have been written. In an outage, the revocation would only delay the error.
+    let is_rejected = response.as_ref().is_err_and(|error| !error.is_transient())
+        && client.last_write() == Some(Outcome::NotApplied);
+    if ttl.is_some() && is_rejected {
         _ = client
             .with_own_outcome()
             .lease_revoke(LeaseRevokeRequest { id: lease })

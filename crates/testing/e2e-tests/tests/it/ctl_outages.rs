@@ -363,6 +363,8 @@ async fn a_key_with_a_ttl_expires() {
         );
     }
     assert!(!ctl.run(&["txn"], "\nput wrong v --ttl=5\n\n\n").0);
+    assert!(!ctl.run(&["put", "absent", "--ignore-value", "--ttl=1h"], "").0);
+    assert_eq!(ctl.ok(&["lease", "list"]), "found 0 leases\n");
     ctl.ok(&["put", "long", "v", "--ttl=1h"]);
     ctl.ok(&["put", "short", "v", "--ttl=2"]);
     eventually(TIMEOUT, || async {
