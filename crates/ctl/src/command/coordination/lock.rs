@@ -10,6 +10,7 @@ use crate::grammar::{parse_seconds, parse_ttl};
 use crate::job::{self, Event, Job, Signals, Supervisor};
 use crate::manual::Page;
 use clap::{ArgMatches, Args};
+use client::pb::etcdserverpb::LeaseRevokeRequest;
 use client::{Mutex, Session};
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -141,7 +142,16 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         held = hold(context, &session, mutex.key(), &mut signals) => held?,
         () = mutex.lost() => return Err(Loss::note(&session, Duration::ZERO).explain(LOST).await),
     }
-    Ok(mutex.unlock().await?)
+    mutex.unlock().await?;
+    revoke(&session, context.timeout).await;
+    Ok(())
+}
+
+/// Ends the lease of a released lock. Its expiry would look like a crash in the metrics.
+async fn revoke(session: &Session, timeout: Duration) {
+    let request = LeaseRevokeRequest { id: session.lease() };
+    // Best effort: the lease expires anyway.
+    _ = tokio::time::timeout(timeout, session.client().lease_revoke(request)).await;
 }
 
 /// How long the command waits.
@@ -220,6 +230,9 @@ impl LockedJob<'_> {
             released = mutex.release() => released,
             () = impatience => Err(client::Error::Timeout),
         };
+        if matches!(released, Ok(true)) {
+            revoke(self.session, self.timeout).await;
+        }
         match (status.code(), released) {
             (_, Ok(false)) => {
                 let message = format!("{LOST}, and the command has ended with {ending}");

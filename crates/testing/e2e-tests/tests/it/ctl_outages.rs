@@ -319,6 +319,7 @@ async fn a_lock_with_a_timeout_gives_up_with_a_status_of_its_own() {
             "ran\n"
         );
     }
+    assert_eq!(ctl.ok(&["lease", "list"]), "found 0 leases\n");
     let holder = Tool::start(&ctl, &["lock", "--ttl=600", "job"]);
     holder.prints("job/").await;
     for timeout in ["0", "1", "300ms"] {
