@@ -8,7 +8,8 @@ use client::Client;
 use client::pb::quorate::attribution::v1::{OwnersRequest, OwnersResponse};
 
 /// The servers that have the service.
-pub(crate) const REQUIREMENT: &str = "Quorate 0.4 or later with --enable-console";
+pub(crate) const REQUIREMENT: &str =
+    "Quorate 0.4 or later with --enable-console, and no proxy with a namespace";
 
 /// Limits of one request.
 const BATCH_ITEMS: usize = 1000;
