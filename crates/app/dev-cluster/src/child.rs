@@ -20,8 +20,14 @@ const PROGRAM: &str = "run-program";
 const CLIENT_NAME: &str = "quoratectl";
 /// Prefix of the client's environment variables.
 const VARIABLES: &str = "ETCDCTL_";
-/// The certificates of another cluster would make a program use TLS here.
-const TLS_VARIABLES: [&str; 3] = ["ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"];
+/// These settings for another cluster would make a program use TLS here, or would lead it to that cluster.
+const FOREIGN_VARIABLES: [&str; 5] = [
+    "ETCDCTL_CACERT",
+    "ETCDCTL_CERT",
+    "ETCDCTL_KEY",
+    "ETCDCTL_INSECURE_TRANSPORT",
+    "ETCDCTL_DISCOVERY_SRV",
+];
 /// Environment variable with the endpoints.
 pub const ENDPOINTS: &str = "ETCDCTL_ENDPOINTS";
 
@@ -76,7 +82,7 @@ pub fn program(words: &[String], endpoints: &str, socket: &str) -> Command {
         .args(words)
         .env(ENDPOINTS, endpoints)
         .env(control::SOCKET, socket);
-    for name in TLS_VARIABLES {
+    for name in FOREIGN_VARIABLES {
         command.env_remove(name);
     }
     command
@@ -119,6 +125,19 @@ fn this_program(name: impl AsRef<OsStr>, kind: &str) -> Command {
 mod tests {
     use super::*;
     use std::os::unix::fs::PermissionsExt;
+
+    /// Fault: the user's profile makes a program use TLS, or another cluster.
+    #[test]
+    fn a_program_inherits_no_way_to_another_cluster() {
+        let command = program(&[], "127.0.0.1:2379", "socket");
+        for name in ["ETCDCTL_INSECURE_TRANSPORT", "ETCDCTL_DISCOVERY_SRV"] {
+            assert!(
+                command
+                    .get_envs()
+                    .any(|variable| variable == (OsStr::new(name), None))
+            );
+        }
+    }
 
     /// Fault: the introduction suggests a program that the user does not have.
     #[test]
