@@ -41,6 +41,8 @@ seeded_bugs::declare! {
         StaysPaused,
         /// A watcher that is behind is confirmed with the cluster's revision.
         ConfirmedEarly,
+        /// A watcher that joins ahead of a watch is confirmed with that one's revision.
+        ConfirmedLate,
         /// A response with a part of the history has the cluster's revision.
         HeaderAheadOfEvents,
     }
@@ -135,8 +137,8 @@ impl WatchHub {
         Some((interest.request(shared.next), interest.caller().clone()))
     }
 
-    /// Sets the newest revision that clients have read or written. A watch from an earlier one has yet to catch up.
-    pub(crate) fn set_newest_revision(&mut self, revision: i64) {
+    /// Sets the newest revision that clients have read or written.
+    pub fn set_newest_revision(&mut self, revision: i64) {
         self.newest = revision;
     }
 
@@ -194,18 +196,10 @@ impl WatchHub {
     }
 
     fn created(&mut self, id: u64) {
-        let similar = self
-            .shared
-            .get(&id)
-            .and_then(|shared| self.by_interest.get(&shared.interest));
-        let similar = similar.into_iter().flatten().filter_map(|id| self.shared.get(id));
-        let newest = similar
-            .map(|shared| shared.header.revision)
-            .fold(self.newest, i64::max);
         let Some(shared) = self.shared.get_mut(&id) else {
             return;
         };
-        shared.created(newest);
+        shared.created();
         if !shared.is_synced || !shared.awaiting_progress.is_empty() {
             // The response shows when the watch has caught up, even if there are no events.
             self.actions.push(Action::RequestProgress(id));
@@ -226,9 +220,12 @@ impl WatchHub {
             && stream.creating == Some(watch_id)
         {
             stream.creating = None;
-            let from = shared.watchers.get(&(stream_id, watch_id)).copied();
+            let from = shared.watchers.get(&(stream_id, watch_id)).copied().unwrap_or(0);
+            let mut header = shared.header_for(from);
+            // From an earlier revision, a client would resume with events that it has not asked for.
+            header.revision = header.revision.max(self.newest.min(from - 1));
             stream.push_control(WatchResponse {
-                header: Some(shared.header_for(from.unwrap_or(0))),
+                header: Some(header),
                 watch_id,
                 created: true,
                 ..WatchResponse::default()

@@ -16,17 +16,21 @@ impl WatchHub {
 
     /// Returns a watch whose watchers can move to another one, and that one. One of both is `id`.
     fn mergeable(&self, id: u64) -> Option<(u64, u64)> {
-        let synced = |id| Some((id, self.shared.get(&id).filter(|shared| shared.is_synced)?));
-        let this = synced(id)?;
+        let created = |id| Some((id, self.shared.get(&id).filter(|shared| shared.is_created)?));
+        let this = created(id)?;
         let others = self.by_interest.get(&this.1.interest)?.iter();
         others.filter(|other| **other != id).find_map(|other| {
-            let other = synced(*other)?;
-            // The larger one stays, so that each watcher is moved few times.
-            let (source, target) = match other.1.watchers.len() >= this.1.watchers.len() {
+            let other = created(*other)?;
+            // The larger one stays, so that each watcher is moved few times, but a live one never waits for a replay.
+            let rank = |shared: &SharedWatch| (shared.is_synced, shared.watchers.len());
+            let (source, target) = match rank(other.1) >= rank(this.1) {
                 true => (this, other),
                 false => (other, this),
             };
-            (target.1.next <= source.1.next).then_some((source.0, target.0))
+            // Old versions of etcd report no progress that can be trusted, so their watches meet at an event.
+            let can_move =
+                target.1.next == source.1.next || (source.1.is_synced && target.1.next < source.1.next);
+            can_move.then_some((source.0, target.0))
         })
     }
 
@@ -52,7 +56,11 @@ impl WatchHub {
     /// Lets a watcher receive events from `start`, through an existing upstream watch or a new one. 0 stands for the next
     /// event. Returns the ID of the upstream watch.
     pub(super) fn subscribe(&mut self, watcher_id: WatcherId, interest: &Arc<Interest>, start: i64) -> u64 {
-        let accepts = |id: &u64| self.shared.get(id).is_some_and(|shared| shared.accepts(start));
+        let accepts = |id: &u64| {
+            self.shared
+                .get(id)
+                .is_some_and(|shared| shared.accepts(start, self.newest))
+        };
         let mut others = self.by_interest.get(interest).into_iter().flatten().copied();
         let found = others.find(accepts);
         let id = found.unwrap_or_else(|| {

@@ -1,10 +1,12 @@
 //! A watch at the cluster, and the clients' watchers that it serves.
 
+use super::ProxyBug;
 use super::interest::Interest;
 use bytes::Bytes;
 use model::pb::etcdserverpb::ResponseHeader;
 use model::pb::mvccpb::{Event, KeyValue};
 use prost::Message;
+use seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -19,8 +21,6 @@ pub(super) struct SharedWatch {
     pub is_created: bool,
     /// Whether the watch has received the events of the past, and now follows the cluster.
     pub is_synced: bool,
-    /// Newest revision that was known when the cluster created the watch.
-    created_at: i64,
     /// Header of the last response.
     pub header: ResponseHeader,
     /// The watchers, with the first revision that each one needs.
@@ -36,7 +36,6 @@ impl SharedWatch {
             next: start,
             is_created: false,
             is_synced: false,
-            created_at: 0,
             header: ResponseHeader::default(),
             watchers: BTreeMap::new(),
             awaiting_progress: BTreeMap::new(),
@@ -44,14 +43,17 @@ impl SharedWatch {
     }
 
     /// Returns whether a watcher that needs all events from `start` can join. It must miss nothing, and not wait for the
-    /// history that others need.
-    pub fn accepts(&self, start: i64) -> bool {
-        self.next != 0 && self.next <= start && (self.is_synced || self.next == start)
+    /// history that others need. It is confirmed with the revision before its start, so that must be known to exist: the
+    /// cluster has at least revision `newest`.
+    #[seeded_bug(ProxyBug::ConfirmedLate, is_reached => true)]
+    pub fn accepts(&self, start: i64, newest: i64) -> bool {
+        let is_reached = !self.is_created || start <= self.header.revision.max(newest) + 1;
+        self.next != 0 && self.next <= start && (self.is_synced || self.next == start) && is_reached
     }
 
     /// Records the cluster's confirmation, the first one or one after a lost connection. Quorate confirms a watch that is
-    /// behind with the revision before its start, so only `newest` shows that there may be more.
-    pub fn created(&mut self, newest: i64) {
+    /// behind with the revision before its start, so only a progress response shows that there is no more.
+    pub fn created(&mut self) {
         let revision = self.header.revision;
         // Both etcd and Quorate start a watch without a start revision right behind the one that they report.
         let starts_now = self.next == 0;
@@ -59,8 +61,7 @@ impl SharedWatch {
             self.next = revision + 1;
         }
         self.is_created = true;
-        self.created_at = revision.max(newest);
-        self.is_synced = starts_now || self.next > self.created_at;
+        self.is_synced = starts_now || self.next - 1 > revision;
     }
 
     /// Returns the header for a watcher that has joined at `from`. Clients resume from its revision, which therefore must
@@ -78,7 +79,6 @@ impl SharedWatch {
     /// the past contains only a part of the history.
     pub fn received(&mut self, last: i64) {
         self.next = self.next.max(last + 1);
-        self.is_synced |= last >= self.created_at;
     }
 
     /// Records that there are no more events up to a revision. Servers report this only for synced watches.

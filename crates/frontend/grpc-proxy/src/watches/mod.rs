@@ -138,6 +138,7 @@ impl Watches {
     /// Changes the state, and carries out the resulting actions.
     pub fn update<T>(self: &Arc<Self>, change: impl FnOnce(&mut WatchHub) -> T) -> T {
         let mut state = self.state.lock();
+        state.hub.set_newest_revision(self.upstream.newest_revision());
         let result = change(&mut state.hub);
         self.act(&mut state);
         result
@@ -146,7 +147,6 @@ impl Watches {
     /// Passes a response of the cluster to its watchers, as far as there is memory for it.
     fn deliver(self: &Arc<Self>, id: u64, response: WatchResponse) {
         let state = &mut *self.state.lock();
-        state.hub.set_newest_revision(self.upstream.newest_revision());
         state
             .hub
             .receive_within(id, response, &mut |stream, queued, more| {

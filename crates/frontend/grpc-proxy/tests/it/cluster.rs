@@ -12,6 +12,8 @@ pub struct Cluster {
     pub revision: i64,
     /// Older revisions have no history.
     pub compacted: i64,
+    /// Whether headers have the newest revision, as in etcd, or the position of their watch, as in Quorate.
+    pub is_etcd: bool,
 }
 
 /// A watch at the cluster, with the responses that are on their way.
@@ -27,6 +29,7 @@ impl Cluster {
         Cluster {
             revision: 1,
             compacted: 0,
+            is_etcd: false,
             events: Vec::new(),
         }
     }
@@ -58,7 +61,7 @@ impl Cluster {
         };
         upstream.sent.push_back(WatchResponse {
             created: true,
-            ..response(self.revision)
+            ..self.response_at(upstream.next - 1)
         });
         if upstream.next < self.compacted {
             upstream.sent.push_back(WatchResponse {
@@ -85,8 +88,15 @@ impl Cluster {
             };
             upstream.sent.push_back(WatchResponse {
                 events: events.iter().map(encode).collect(),
-                ..response(self.revision)
+                ..self.response_at(to)
             });
+        }
+    }
+
+    fn response_at(&self, position: i64) -> WatchResponse {
+        match self.is_etcd {
+            true => response(self.revision),
+            false => response(position.clamp(1, self.revision)),
         }
     }
 

@@ -24,6 +24,8 @@ struct World {
     refusals: u8,
     /// Streams that wait for memory.
     refused: Vec<u64>,
+    /// Start revisions that were requested before their time. Whoever shares such a watch can get its early confirmation.
+    early_starts: BTreeSet<i64>,
 }
 
 struct Client {
@@ -38,6 +40,8 @@ struct Watcher {
     range: KeyRange,
     /// All earlier events have been received.
     next: i64,
+    /// From an earlier confirmation, its client would resume with events from before its start.
+    confirmed_min: i64,
     /// Events of a response whose last fragment is missing.
     fragments: Vec<Bytes>,
 }
@@ -61,6 +65,7 @@ impl World {
             upstream: BTreeMap::new(),
             refusals: 0,
             refused: Vec::new(),
+            early_starts: BTreeSet::new(),
         }
     }
 
@@ -95,6 +100,8 @@ impl World {
             9 if choice < 40 => self.cluster.compacted = self.cluster.revision,
             9 if choice < 140 => self.refusals = choice % 4,
             9 if choice < 180 => self.free_memory(),
+            9 if choice < 220 => self.hub.set_newest_revision(self.cluster.revision),
+            9 if choice < 235 => self.cluster.is_etcd ^= true,
             10 if choice < 40 => self.reopen(client),
             _ => {
                 let ids: Vec<u64> = self.upstream.keys().copied().collect();
@@ -127,9 +134,16 @@ impl World {
             fragment: choice.is_multiple_of(3),
             ..WatchCreateRequest::default()
         };
+        if start_revision > self.cluster.revision + 1 {
+            self.early_starts.insert(start_revision);
+        }
         requested.push(Watcher {
             range: KeyRange::new(request.key.clone(), request.range_end.clone()),
             next: start_revision,
+            confirmed_min: match self.early_starts.contains(&start_revision) {
+                true => 0,
+                false => start_revision - 1,
+            },
             fragments: Vec::new(),
         });
         self.hub.create(*stream, &request);
@@ -234,6 +248,7 @@ impl Client {
         if response.created {
             let mut watcher = self.requested.remove(0);
             assert!(!response.canceled, "{response:?}");
+            assert!(revision >= watcher.confirmed_min, "{watcher:?} {response:?}");
             if watcher.next == 0 {
                 watcher.next = revision + 1;
             }
@@ -355,6 +370,7 @@ fn two_watchers() -> World {
         world.clients[client].requested.push(Watcher {
             range: KeyRange::Single("a".into()),
             next: 0,
+            confirmed_min: 0,
             fragments: Vec::new(),
         });
         world.hub.create(world.clients[client].stream, &request);
@@ -388,6 +404,28 @@ fn progress_is_at_least_as_new_as_the_request() {
         let last = responses.last().unwrap().unwrap();
         assert!(last.header.unwrap().revision >= revision);
     }
+}
+
+/// Fault: the confirmation of a replay is taken for the cluster's revision, so that a current watcher waits for the replay.
+#[test]
+fn a_current_watcher_does_not_join_a_replay() {
+    let mut world = World::new();
+    (0..10).for_each(|_| world.cluster.write(&["a"]));
+    for (client, start_revision) in [2, 12].into_iter().enumerate() {
+        let request = WatchCreateRequest {
+            key: "a".into(),
+            start_revision,
+            ..WatchCreateRequest::default()
+        };
+        world.hub.create(world.clients[client].stream, &request);
+        world.act();
+        let id = *world.upstream.keys().last().unwrap();
+        world.transfer(id, 1, false);
+        world.transfer(id, 1, false);
+        world.act();
+        world.hub.set_newest_revision(11);
+    }
+    assert_eq!(world.upstream.len(), 2);
 }
 
 /// Fault: an expired token cancels watches whose clients would only have to log in again.
