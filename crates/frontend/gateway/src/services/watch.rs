@@ -181,10 +181,16 @@ impl WatchStream {
         Poll::Pending
     }
 
-    fn deliver(&mut self, delivery: Delivery) -> Option<Outgoing> {
+    fn deliver(&mut self, mut delivery: Delivery) -> Option<Outgoing> {
+        let message = match &mut delivery {
+            Delivery::Ready(response) => Some(&mut response.message),
+            Delivery::Stored(stored) => Some(&mut stored.message),
+            Delivery::NeedsMemory(_) => None,
+        };
+        if message.is_some_and(|message| self.permissions.is_revoked(message, &self.control)) {
+            return None;
+        }
         match delivery {
-            Delivery::Ready(response) if self.permissions.is_revoked(&response.message) => None,
-            Delivery::Stored(stored) if self.permissions.is_revoked(&stored.message) => None,
             Delivery::Ready(response) => {
                 if response.message.canceled
                     && response.message.cancel_reason == Rejection::TooManyRequests.message()

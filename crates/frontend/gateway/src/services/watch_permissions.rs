@@ -152,15 +152,21 @@ impl WatchPermissions {
         Ok(self.next.is_none())
     }
 
-    /// Returns whether the client must not get a response, because its watcher was canceled.
-    pub fn is_revoked(&mut self, response: &WatchResponse) -> bool {
-        if self.revoked.is_empty() || !self.revoked.contains(&response.watch_id) {
+    /// Returns whether the client must not get a response, because its watcher was canceled. Clients resume from
+    /// headers, so none may pass the events that are dropped here.
+    pub fn is_revoked(&mut self, response: &mut WatchResponse, control: &watch::WatchSender) -> bool {
+        if self.revoked.is_empty() {
             return false;
         }
-        if response.canceled {
-            self.revoked.remove(&response.watch_id);
+        if response.watch_id == watch::NO_WATCH && !response.created {
+            // The new response follows the cancellations.
+            control.request_progress();
+            return true;
         }
-        !response.canceled
+        if response.canceled && self.revoked.remove(&response.watch_id) {
+            response.header = None;
+        }
+        self.revoked.contains(&response.watch_id)
     }
 
     fn user(&mut self, shared: &Shared, credentials: &Credentials) -> Result<Caller, Status> {

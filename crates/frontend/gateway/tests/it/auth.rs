@@ -202,6 +202,8 @@ async fn watchers_are_canceled_when_their_user_loses_the_permission() {
     for (_, responses) in &mut ada {
         let canceled = within(responses.message()).await.unwrap().unwrap();
         assert!(canceled.canceled && canceled.events.is_empty(), "{canceled:?}");
+        // Any later revision could pass events that were dropped.
+        assert_eq!(canceled.header.unwrap().revision, 0);
         assert_eq!(
             canceled.cancel_reason,
             "rpc error: code = PermissionDenied desc = etcdserver: permission denied"
