@@ -182,7 +182,8 @@ impl Job for NoSpaceAlarm {
             self.raise(now);
         }
         let is_full = self.node.state.alarms().no_space();
-        if is_full {
+        // With compact-when-full, history doesn't keep the alarm active, and that job spares recent deletions.
+        if is_full && !self.node.history.is_enabled() {
             self.compact();
         }
         if is_full || is_requested {
