@@ -110,5 +110,7 @@ seeded_bugs::declare! {
         BatchesSeparated,
         /// The chunks that deletions and fragments leave behind have no limit.
         ChunksUnbounded,
+        /// That limit takes their chunks from long runs of deleted keys.
+        RunsMerged,
     }
 }

@@ -15,7 +15,7 @@ use crate::{DeletedKeysBug, Error, Result};
 use bytes::Bytes;
 use model::RevisionKey;
 use seeded_bugs::seeded_bug;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, ControlFlow};
 use storage::Batch;
 
@@ -26,9 +26,17 @@ const NEIGHBORS_MAX: u64 = 32;
 /// Most keys of one commit that get their own chunks. More of them repay a read, and would be too many for one merge.
 const SEPARATED_MAX: u64 = NEIGHBORS_MAX / 4;
 
+/// Runs of deleted keys count as equally long from this many times the keys of a chunk.
+const RUN_CHUNKS_MAX: u64 = 8;
+
 /// Returns the most chunks for this many live keys: four times the usual number, and 16,384 for runs of deleted keys.
 fn chunks_max(live_keys: u64, chunk_keys: u64) -> u64 {
-    4 * (live_keys / chunk_keys) + 16 * chunk_keys.min(NEIGHBORS_MAX).pow(2)
+    4 * (live_keys / chunk_keys + runs_max(chunk_keys))
+}
+
+/// Returns how many runs of deleted keys keep their chunks when all others are merged.
+fn runs_max(chunk_keys: u64) -> u64 {
+    4 * chunk_keys.min(NEIGHBORS_MAX).pow(2)
 }
 
 /// The chunks with uncommitted changes, by fence.
@@ -83,7 +91,7 @@ impl ChangedChunks {
         for (fence, changes) in self.0 {
             index.update(&fence, changes)?;
         }
-        index.bound_chunks();
+        index.bound_chunks()?;
         if cfg!(debug_assertions) {
             index.counts.check_invariants();
         }
@@ -144,17 +152,20 @@ impl Rebalancer<'_> {
         Ok(())
     }
 
-    /// If there are too many chunks, merges all neighbors that fit into one, without reading them. Any two neighbors then
-    /// have more keys than a chunk should have, so at most half of the limit is left.
-    #[seeded_bug(DeletedKeysBug::ChunksUnbounded, return)]
-    fn bound_chunks(&mut self) {
+    /// If there are too many chunks, merges all neighbors that fit into one, except the longest runs of deleted keys. Any
+    /// two other neighbors then have more keys than a chunk should have, so about half of the limit is left at most.
+    #[seeded_bug(DeletedKeysBug::ChunksUnbounded, return Ok(()))]
+    fn bound_chunks(&mut self) -> Result<()> {
         if self.counts.chunks() <= chunks_max(self.counts.total(), self.chunk_keys) {
-            return;
+            return Ok(());
         }
+        let runs = self.longest_runs()?;
         let mut merged: Vec<(Bytes, u64)> = Vec::new();
         for (fence, count) in self.counts.iter() {
             match merged.last_mut() {
-                Some((_, sum)) if *sum + count <= self.chunk_keys => {
+                Some((last, sum))
+                    if *sum + count <= self.chunk_keys && !runs.contains(last) && !runs.contains(fence) =>
+                {
                     *sum += count;
                     index_rows::delete(self.batch, fence);
                 }
@@ -165,6 +176,29 @@ impl Rebalancer<'_> {
             index_rows::put(self.batch, fence, *count);
         }
         self.counts = KeyCountIndex::new(merged);
+        Ok(())
+    }
+
+    /// Returns the fences of the empty chunks that save reads the most rows.
+    #[seeded_bug(DeletedKeysBug::RunsMerged, return Ok(BTreeSet::new()))]
+    fn longest_runs(&self) -> Result<BTreeSet<Bytes>> {
+        let (reader, mut runs) = (self.reader, Vec::new());
+        for (fence, _) in self.counts.iter().filter(|(_, count)| *count == 0) {
+            let end = self.counts.bounds(fence).end;
+            let end = end.map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..]));
+            let (bounds, mut rows) = ((Bound::Included(&fence[..]), end), 0);
+            reader.visit_rows(bounds, Order::Ascending, reader.revision, u64::MAX, |_, _| {
+                rows += 1;
+                Ok(match rows < RUN_CHUNKS_MAX * self.chunk_keys {
+                    true => ControlFlow::Continue(()),
+                    false => ControlFlow::Break(()),
+                })
+            })?;
+            runs.extend((rows >= self.chunk_keys).then_some((rows, fence)));
+        }
+        runs.sort_unstable();
+        let longest = runs.into_iter().rev().take(runs_max(self.chunk_keys) as usize);
+        Ok(longest.map(|(_, fence)| fence.clone()).collect())
     }
 
     /// Returns whether all live keys of the chunk at `fence` are uncommitted.

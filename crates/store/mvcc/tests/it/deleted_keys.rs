@@ -105,7 +105,8 @@ fn the_live_keys_bound_the_chunks_after_every_commit() {
     assert!(chunks_are_bounded());
 }
 
-/// Creates batches in any order and deletes most of their keys. Compares counts with a set of the live keys.
+/// Creates batches in any order and deletes most of their keys. Compares counts with a set of the live keys. A long
+/// run of deleted keys must remain cheap to read.
 fn chunks_are_bounded() -> bool {
     const CHUNK_KEYS: usize = 8;
     let options = || Options {
@@ -113,6 +114,9 @@ fn chunks_are_bounded() -> bool {
         ..Options::default()
     };
     let (mut uses, mut live) = (Uses::with(options()), BTreeSet::new());
+    let jobs = Vec::from_iter((0..DELETED).map(|_| uses.random_key("jobs/")));
+    uses.put(&jobs);
+    uses.delete(&jobs);
     for round in 0..2500 {
         let (group, size) = (uses.random.below(1 << 40), 1 + uses.random.below(60));
         let mut keys = Vec::from_iter((0..size).map(|number| bytes(&format!("{group:012x}/{number:02}"))));
@@ -134,7 +138,10 @@ fn chunks_are_bounded() -> bool {
         };
         let count = uses.store.view().range(&request).unwrap().count as usize;
         let chunks_max = 4 * (live.len() / CHUNK_KEYS) + 16 * CHUNK_KEYS.pow(2);
-        if count != live.range(start..).count() || uses.chunks() > chunks_max {
+        let before = uses.engine.calls(Operation::Scan);
+        uses.store.view().range(&prefix("jobs/")).unwrap();
+        let rows = uses.engine.calls(Operation::Scan) - before;
+        if count != live.range(start..).count() || uses.chunks() > chunks_max || rows > ROWS_MAX {
             return false;
         }
     }
