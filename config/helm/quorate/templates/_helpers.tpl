@@ -78,10 +78,12 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if and $hasRetention (not $mayRefuse) (not (hasKey $settings "compact-when-full")) }}yes{{ end }}
 {{- end }}
 
-{{/* A week of history could stop the writes of a store that doesn't discard it when it is full. */}}
+{{/* A week of history could stop the writes of a store that doesn't discard it when it is full, and 0.6 lets it fill the
+     disk. Without a tag, the image is as new as this chart. */}}
 {{- define "quorate.defaultRetention" -}}
 {{- $isOn := or (include "quorate.compactsWhenFull" .) (eq (toString (get .Values.settings "compact-when-full")) "true") }}
-{{- if and $isOn (not (regexMatch `^0\.[0-5]$` (include "quorate.imageRelease" .))) }}168h{{ else }}1h{{ end }}
+{{- $isOld := and .Values.image.tag (regexMatch `^0\.[0-6]$` (include "quorate.imageRelease" .)) }}
+{{- if and $isOn (not $isOld) }}168h{{ else }}1h{{ end }}
 {{- end }}
 
 {{- define "quorate.oldImageWarning" -}}
