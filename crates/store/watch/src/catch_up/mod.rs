@@ -22,8 +22,11 @@ use std::task::Waker;
 
 /// Maximum number of passes for one source. With two, a long pass does not hold up the watchers that come after it.
 const PASSES_MAX: usize = 2;
-/// Watchers within this many revisions of the ring get a further pass, so that long replays never hold them up.
+/// The first tier of the store has this many revisions before the ring.
 const NEAR_REVISIONS: i64 = 256;
+/// Each further tier reaches back this many times as far. No watcher shares a pass that is longer than its own by more than
+/// this factor, and the shorter passes together read only a seventh more.
+const TIER_FACTOR: i64 = 8;
 /// Maximum number of watchers in a pass. Each takes about as much memory there as in the hub.
 const WATCHERS_MAX: usize = 1 << 17;
 
@@ -33,9 +36,8 @@ enum Source {
     /// It is a large revision that has just been published.
     Large,
     Ring,
-    /// The newest part of the store, while all passes for the whole store are taken.
-    NearRing,
-    Store,
+    /// A tier of the store. Each has its own passes, so that long replays never hold up short ones.
+    Store(u32),
     Compacted,
 }
 
@@ -74,7 +76,10 @@ impl Shared {
         for _ in 0..self.with_state(|state, _| state.unread_large.len()) {
             passes.0.extend(self.begin_pass(Source::Large));
         }
-        for source in [Source::Ring, Source::Store, Source::NearRing, Source::Compacted] {
+        let tiers = (0..self.with_state(|state, _| state.tiers()))
+            .rev()
+            .map(Source::Store);
+        for source in [Source::Ring].into_iter().chain(tiers).chain([Source::Compacted]) {
             let running = passes.0.iter().filter(|pass| pass.source == source).count();
             if running < PASSES_MAX {
                 passes.0.extend(self.begin_pass(source));
@@ -116,7 +121,20 @@ impl Shared {
     }
 }
 
+/// Returns how far the tiers before this one reach back from the ring.
+fn reach_before(tier: u32) -> i64 {
+    let reach = |tier| NEAR_REVISIONS.saturating_mul(TIER_FACTOR.saturating_pow(tier));
+    tier.checked_sub(1).map_or(0, reach)
+}
+
 impl State {
+    /// Returns the number of tiers up to the oldest watcher that waits.
+    fn tiers(&self) -> u32 {
+        let in_ring = self.ring.evicted_up_to().next();
+        let distance = self.unsynced.first().map_or(0, |(next, _)| in_ring.0 - next.0);
+        (0..).take_while(|tier| reach_before(*tier) < distance).count() as u32
+    }
+
     /// Returns the view for a new pass, and the revisions that the source has.
     fn locate(&mut self, source: Source) -> Option<(Arc<View>, Range<Revision>)> {
         let view = self.store.view();
@@ -127,8 +145,13 @@ impl State {
                 return Some((large.view(), large.revision()..large.revision().next()));
             }
             Source::Ring => in_ring..self.revision.next(),
-            Source::NearRing => compacted.max(Revision(in_ring.0 - NEAR_REVISIONS)).min(in_ring)..in_ring,
-            Source::Store => compacted.min(in_ring)..in_ring,
+            Source::Store(tier) => {
+                let [start, end] = [tier + 1, tier].map(|tier| Revision(in_ring.0 - reach_before(tier)));
+                let mut waiting = self.unsynced.range((start.max(compacted).min(end), 0)..(end, 0));
+                let (first, _) = *waiting.next()?;
+                // Watchers just across the border of the tier are not worth another pass.
+                first..end.max(Revision(in_ring.0 - (in_ring.0 - first.0) / TIER_FACTOR))
+            }
             Source::Compacted => {
                 self.note_overtaken(compacted);
                 Revision(0)..compacted.max(Revision(0))

@@ -219,6 +219,20 @@ fn a_long_pass_holds_up_nobody_else() {
     );
 }
 
+/// Fault: a watcher joins the pass of a far longer replay that arrives with it.
+#[test]
+fn a_short_replay_does_not_wait_for_a_long_one() {
+    let mut world = without_ring();
+    (0..5000).for_each(|_| _ = put(&mut world, "other"));
+    let last = put(&mut world, "k");
+    let mut streams = [2, last - 300, last].map(|start| open(&world, [request("k".into(), "", start)]));
+    world.hub.tick(world.now).unwrap();
+    let received = streams
+        .each_mut()
+        .map(|(_, responses)| events(&world::drain(responses)));
+    assert_eq!(received, [0, 1, 1]);
+}
+
 /// Fault: each time the queue is full, the pass reads on to the end for the stream's other watchers.
 #[test]
 fn a_full_queue_does_not_cost_the_history_again() {
