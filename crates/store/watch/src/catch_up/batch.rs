@@ -8,7 +8,7 @@
 
 use super::{Exit, Member};
 use crate::WatchBug;
-use crate::state::index::{Id, Index};
+use crate::state::index::{FilteredIndex, Id};
 use crate::state::ring::RevisionEvents;
 use crate::state::watcher::{WatchSpec, Watcher};
 use crate::stream::queue::{EVENT_OVERHEAD, EnqueueResult, Events, Queue};
@@ -50,7 +50,7 @@ pub(super) struct Batch {
     waiting: VecDeque<Member>,
     groups: BTreeMap<Id, Group>,
     by_spec: HashMap<WatchSpec, Id>,
-    index: Index,
+    index: FilteredIndex,
     last_id: Id,
     pub(super) leaving: Vec<(Member, Exit)>,
     /// First revision of the batch. All earlier events have been queued.
@@ -98,8 +98,6 @@ impl Batch {
     pub(super) fn new(members: Vec<Member>) -> Batch {
         Batch {
             waiting: members.into(),
-            // Most keys then meet an empty map, and aren't hashed.
-            index: Index::large(),
             ..Batch::default()
         }
     }
@@ -158,7 +156,10 @@ impl Batch {
             });
             let group = self.groups.entry(id).or_insert_with(|| Group {
                 spec: member.watcher.spec(),
-                slot: self.index.insert(&member.watcher.range, id),
+                slot: self
+                    .index
+                    .of_mut(member.watcher.kinds)
+                    .insert(&member.watcher.range, id),
                 members: Vec::with_capacity(1),
                 events: Vec::new(),
                 latest: None,
@@ -173,7 +174,8 @@ impl Batch {
     pub(super) fn add(&mut self, event: &Event<'_>) -> mvcc::Result<()> {
         let (key, kind, sub) = event.describe();
         self.found.clear();
-        self.index.matching(key, |ids| self.found.extend_from_slice(ids));
+        self.index
+            .matching(key, kind, |ids| self.found.extend_from_slice(ids));
         let mut has_lost_previous = false;
         if let (Event::Stored(stored), false) = (event, self.found.is_empty()) {
             if stored.is_superseded()? {
@@ -183,11 +185,7 @@ impl Batch {
         }
         let mut encodings = [None, None];
         while let Some(id) = self.found.pop() {
-            let Some(group) = self
-                .groups
-                .get_mut(&id)
-                .filter(|group| group.spec.kinds.contains(kind))
-            else {
+            let Some(group) = self.groups.get_mut(&id) else {
                 continue;
             };
             if group.spec.prev_kv && has_lost_previous {
@@ -339,6 +337,7 @@ impl Batch {
             self.by_spec.remove(&spec);
             if let Some(moved) = self
                 .index
+                .of_mut(spec.kinds)
                 .remove(&spec.range, slot)
                 .and_then(|id| self.groups.get_mut(&id))
             {

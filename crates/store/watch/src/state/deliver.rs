@@ -36,7 +36,7 @@ impl State {
     /// Returns false if there are too many. A single change never has.
     fn find_matches(&self, revision_events: &RevisionEvents, matches: &mut Vec<Match>) -> bool {
         for (index, change) in revision_events.changes.changes.iter().enumerate() {
-            self.index.matching(&change.key, |ids| {
+            self.index.matching(&change.key, change.kind, |ids| {
                 matches.extend(ids.iter().map(|id| (*id, index as u32)));
             });
             if matches.len() > self.synced + self.matches_max {
@@ -52,11 +52,10 @@ impl State {
         matches: &mut Vec<Match>,
         wakers: &mut Vec<Waker>,
     ) {
-        matches.retain(|(id, change)| {
-            let kind = revision_events.changes.changes[*change as usize].kind;
+        matches.retain(|(id, _)| {
             self.watchers
                 .get(*id)
-                .is_some_and(|entry| entry.next <= revision_events.revision() && entry.watcher.wants(kind))
+                .is_some_and(|entry| entry.next <= revision_events.revision())
         });
         if revision_events.changes.changes.len() > 1 {
             matches.sort_unstable();
@@ -99,7 +98,7 @@ impl State {
         for change in &revision_events.changes.changes {
             let earlier = found.len();
             self.index
-                .matching(&change.key, |ids| found.extend_from_slice(ids));
+                .matching(&change.key, change.kind, |ids| found.extend_from_slice(ids));
             for id in &found[earlier..] {
                 self.unschedule_watcher(*id);
             }

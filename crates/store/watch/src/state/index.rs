@@ -4,8 +4,9 @@
 //! subtrees that can contain the key. Watchers of the same range share a node. Each watcher knows its slot in the
 //! node's list, so that removing one of many takes constant time.
 
+use super::watcher::Kinds;
 use bytes::Bytes;
-use model::KeyRange;
+use model::{EventKind, KeyRange};
 use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -16,6 +17,40 @@ pub(crate) type Id = u32;
 /// Number of maps for the keys of many watchers. A map that grows moves all its entries, which takes half a second for a
 /// million. Writes wait meanwhile.
 const SHARDS: usize = 256;
+
+/// An [`Index`] for each combination of filters in use, so that an event costs nothing for the watchers that drop it.
+#[derive(Default)]
+pub(crate) struct FilteredIndex(Vec<(Kinds, Index)>);
+
+impl FilteredIndex {
+    pub fn of(&self, kinds: Kinds) -> Option<&Index> {
+        self.0
+            .iter()
+            .find(|(own, _)| *own == kinds)
+            .map(|(_, index)| index)
+    }
+
+    pub fn of_mut(&mut self, kinds: Kinds) -> &mut Index {
+        let position = self.0.iter().position(|(own, _)| *own == kinds);
+        let position = position.unwrap_or_else(|| {
+            // Among few watchers, most keys then meet an empty map, and aren't hashed.
+            self.0.push((kinds, Index::large()));
+            self.0.len() - 1
+        });
+        &mut self.0[position].1
+    }
+
+    /// Calls `found` with the watchers that want this change of `key`.
+    pub fn matching(&self, key: &[u8], kind: EventKind, mut found: impl FnMut(&[Id])) {
+        for (_, index) in self.0.iter().filter(|(kinds, _)| kinds.contains(kind)) {
+            index.matching(key, &mut found);
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.0.iter().map(|(_, index)| index.len()).sum()
+    }
+}
 
 pub(crate) struct Index {
     /// Watchers of single keys. The length is a power of two.

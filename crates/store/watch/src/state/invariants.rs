@@ -33,8 +33,9 @@ impl State {
             match entry.sync_state {
                 SyncState::Synced { slot } => {
                     synced += 1;
+                    let index = self.index.of(entry.watcher.kinds);
                     assert!(
-                        self.index.get(&entry.watcher.range, slot) == Some(id),
+                        index.and_then(|index| index.get(&entry.watcher.range, slot)) == Some(id),
                         "synced watcher {id} is not in the index"
                     );
                 }

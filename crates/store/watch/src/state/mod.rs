@@ -20,7 +20,7 @@ pub(crate) mod watcher;
 use crate::Stats;
 use crate::options::Options;
 use crate::stream::queue::{Queue, UnsentResponses};
-use index::{Id, Index};
+use index::{FilteredIndex, Id};
 use model::{KeyRange, Revision};
 use mvcc::{LargeRevision, Read, RevisionChanges, Store};
 use progress::ProgressTimer;
@@ -47,7 +47,7 @@ pub(crate) struct State {
     pub(crate) unread_large: VecDeque<LargeRevision>,
     /// Watchers of closed streams that are still to be removed.
     closed: Vec<btree_map::IntoValues<i64, Id>>,
-    pub(super) index: Index,
+    pub(super) index: FilteredIndex,
     pub(super) synced: usize,
     streams_opened: u64,
     pub watchers_max: usize,
@@ -96,7 +96,7 @@ impl State {
             held_views: Default::default(),
             unread_large: VecDeque::new(),
             closed: Vec::new(),
-            index: Index::large(),
+            index: FilteredIndex::default(),
             synced: 0,
             streams_opened: 0,
             watchers_max: options.watchers_max,
@@ -267,7 +267,10 @@ impl State {
             self.unsynced.insert((entry.next, id));
             return;
         }
-        let slot = self.index.insert(&entry.watcher.range, id);
+        let slot = self
+            .index
+            .of_mut(entry.watcher.kinds)
+            .insert(&entry.watcher.range, id);
         entry.sync_state = SyncState::Synced { slot };
         self.synced += 1;
         if let Some(stream) = self.streams.get_mut(&entry.stream) {
@@ -282,16 +285,17 @@ impl State {
         };
         match entry.sync_state {
             SyncState::Synced { slot } => {
+                let index = self.index.of_mut(entry.watcher.kinds);
                 // Removing another watcher would silently end its events.
                 assert!(
-                    self.index.get(&entry.watcher.range, slot) == Some(id),
+                    index.get(&entry.watcher.range, slot) == Some(id),
                     "watcher {id} is not in its slot of the index"
                 );
                 self.synced -= 1;
                 if let Some(stream) = self.streams.get_mut(&entry.stream) {
                     stream.synced -= 1;
                 }
-                let moved = self.index.remove(&entry.watcher.range, slot);
+                let moved = index.remove(&entry.watcher.range, slot);
                 entry.sync_state = SyncState::Blocked;
                 if let Some(moved) = moved.and_then(|moved| self.watchers.get_mut(moved)) {
                     moved.sync_state = SyncState::Synced { slot };

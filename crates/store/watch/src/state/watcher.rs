@@ -19,7 +19,7 @@ pub(crate) struct Watcher {
     pub prev_kv: bool,
     pub fragment: bool,
     pub progress_notify: bool,
-    kinds: Kinds,
+    pub kinds: Kinds,
     pub queue: Arc<Queue>,
     cancelled: AtomicBool,
 }

@@ -337,3 +337,22 @@ fn a_failed_read_is_repeated_and_a_failed_search_cancels() {
         }
     }
 }
+
+/// Fault: each event is matched with all the watchers whose filter drops it, which then have to catch up.
+#[test]
+fn filtered_events_cost_their_watchers_nothing() {
+    let mut world = World::new(Options::default());
+    fill(&mut world, 1000);
+    let without_deletes = (0..300).map(|number| WatchCreateRequest {
+        filters: vec![1],
+        ..request(format!("a{number}"), "l", 0)
+    });
+    let (_sender, mut responses) = open(&world, without_deletes);
+    world.write(&[Op::Delete(KeyRange::prefix("k/".into()))]);
+    assert_eq!(world.hub.stats().slow_watchers, 0);
+    put(&mut world, "k/new");
+    assert_eq!(
+        events(&serve(&mut world, &mut responses).0) + events(&world::drain(&mut responses)),
+        300
+    );
+}
