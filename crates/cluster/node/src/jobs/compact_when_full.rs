@@ -159,18 +159,20 @@ impl CompactWhenFull {
         let compacted = view.compacted();
         let is_recent = |deletion: Revision| deletion > compacted && self.ages.is_recent(deletion);
         let is_extended = self.deletion.is_some_and(is_recent);
-        let limits = match is_extended {
-            true => HistoryLimits::new(space.extended_size_max(), space.live),
-            false => HistoryLimits::new(space.size_max(), space.live),
+        let size_max = match is_extended {
+            true => space.size_max_with_tombstones(),
+            false => space.size_max(),
         };
+        let limits = HistoryLimits::new(size_max, space.live);
+        let for_tombstones = size_max.saturating_sub(space.extended_size_max());
         let is_spared = |(at, allowance)| at == compacted && history < limits.hard.saturating_add(allowance);
         let can_wait = (history < limits.hard && !self.node.leads()) || self.spared_at.is_some_and(is_spared);
         if history < limits.soft || can_wait {
             return Ok(None);
         }
-        Ok(match limits.target(view, history)? {
+        Ok(match limits.target(view, history, for_tombstones)? {
             Target::Compact { deletion, .. } if !is_extended && deletion.is_some_and(is_recent) => {
-                self.deletion = deletion;
+                (self.deletion, self.spared_at) = (deletion, None);
                 return self.target(space, view, history);
             }
             Target::Compact { revision, .. } => Some(revision),

@@ -129,6 +129,8 @@ seeded_bugs::declare! {
         HistoryCompressesLikeLiveKeys,
         /// A deletion lowers the limit, and so makes itself final.
         DeletionLowersLimit,
+        /// The tombstones of a deletion in several revisions push out its first ones.
+        TombstonesCount,
     }
 }
 
@@ -165,9 +167,21 @@ impl Space {
 
     /// Returns the limit while a recent deletion is kept. Half of the overshoot remains for bursts. The deleted keys already
     /// had their place on the disk.
-    #[seeded_bug(DiskBug::DeletionLowersLimit, self.recent_live => 0)]
     pub(crate) fn extended_size_max(self) -> u64 {
-        let extra = self.quota.min(overshoot(self.quota) / 2);
+        self.extended_by(0)
+    }
+
+    /// Returns that limit with room for the tombstones too, which are no larger than the keys that they have replaced. It stays
+    /// clear of the alarm.
+    #[seeded_bug(DiskBug::TombstonesCount, return self.extended_size_max())]
+    pub(crate) fn size_max_with_tombstones(self) -> u64 {
+        let deleted = self.recent_live.saturating_sub(self.live);
+        self.extended_by(deleted.min(overshoot(self.quota) / 8 * 3))
+    }
+
+    #[seeded_bug(DiskBug::DeletionLowersLimit, self.recent_live => 0)]
+    fn extended_by(self, tombstones: u64) -> u64 {
+        let extra = self.quota.min(overshoot(self.quota) / 2) + tombstones;
         let live = self.live.max(self.recent_live);
         let on_disk = Space { live, ..self }.size_on_disk(3);
         self.quota.saturating_add(extra).min(on_disk)
@@ -254,9 +268,9 @@ impl HistoryLimits {
     }
 
     /// Returns what to do. The view has `history` bytes of history, and no compaction in progress. Reads the changes up to
-    /// the revision in question.
+    /// the revision in question. The limits already include `for_tombstones` bytes for tombstones.
     #[seeded_bug(CompactionBug::DiscardsTooMuch, self.kept => 0)]
-    pub(crate) fn target(self, view: &View, history: u64) -> mvcc::Result<Target> {
+    pub(crate) fn target(self, view: &View, history: u64, for_tombstones: u64) -> mvcc::Result<Target> {
         let excess = history.saturating_sub(self.kept);
         let first = Revision(view.compacted().0.max(0) + 1);
         let (mut last, mut freed, mut tombstones) = (first, 0, 0);
@@ -279,7 +293,7 @@ impl HistoryLimits {
         })?;
         // One revision can hold most of the history, such as the deletion of a prefix that someone wants to undo. Its own
         // tombstones must not push it out, as long as they leave the store clear of the alarm.
-        let allowance = tombstones.min(self.hard / 5 * 2);
+        let allowance = tombstones.min(self.hard / 5 * 2).saturating_sub(for_tombstones);
         let left = history.saturating_sub(before.map_or(0, |(_, freed, _)| freed));
         let target = match left < self.hard.saturating_add(allowance) {
             true => before.map(|(revision, _, deletion)| (revision, deletion)),
@@ -383,6 +397,28 @@ mod tests {
         })
     }
 
+    /// Deletes all keys of a full store, whose tombstones take the given percentage of it.
+    fn tombstones_have_room() -> bool {
+        [(8 << 20, 100), (256 << 20, 100), (2 << 30, 25)]
+            .into_iter()
+            .all(|(quota, percent)| {
+                let space = Space {
+                    quota,
+                    disk: Some(100 << 30),
+                    live: 0,
+                    recent_live: quota,
+                };
+                let size_max = space.size_max_with_tombstones();
+                quota + quota * percent / 100 < HistoryLimits::new(size_max, 0).soft
+                    && size_max < quota + overshoot(quota)
+            })
+    }
+
+    #[test]
+    fn a_deletion_in_many_revisions_is_kept() {
+        assert!(tombstones_have_room());
+    }
+
     #[test]
     fn a_disk_limits_what_it_stores_and_keeps_a_recent_deletion() {
         assert!(disks_lose_history_only_for_real_space());
@@ -390,7 +426,9 @@ mod tests {
     }
 
     seeded_bugs::test_detection!(seeded_bugs_are_found, DiskBug, || {
-        !(disks_lose_history_only_for_real_space() && compressed_live_keys_lend_no_space())
+        !(disks_lose_history_only_for_real_space()
+            && compressed_live_keys_lend_no_space()
+            && tombstones_have_room())
     });
 
     fn open() -> (Store, Writer) {
@@ -411,7 +449,7 @@ mod tests {
         loop {
             let (live, history) = store.live_and_history_size().unwrap();
             let limits = HistoryLimits::new(QUOTA, live);
-            let target = limits.target(&store.view(), history).unwrap();
+            let target = limits.target(&store.view(), history, 0).unwrap();
             let (Target::Compact { revision: target, .. }, true) = (target, history >= limits.soft) else {
                 return store.sizes().in_use;
             };

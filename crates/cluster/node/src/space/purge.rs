@@ -79,7 +79,7 @@ impl Shared {
         self.state.store.sizes().in_use > self.history.size_max.load(Ordering::Relaxed)
     }
 
-    /// Lets the applier remove compacted history, while the store is larger than even a recent deletion could make it.
+    /// Lets the applier remove compacted history, while the store is larger than even the keys of a recent deletion could make it.
     #[seeded_bug(CompactionBug::WritesOutrunCompaction, return)]
     pub(crate) fn purge_before_next_write(&self) {
         let size_max = self.history.extended_size_max.load(Ordering::Relaxed);
