@@ -54,10 +54,16 @@ impl CompactWhenFull {
         let node = self.node.clone();
         let (store, history) = (&node.state.store, &node.history);
         store.measure_live_size(&|| node.is_stopping())?;
+        let quota = node.quota.bytes().unwrap_or(u64::MAX);
         if now >= self.disk.1 {
             let free = history.free_bytes.get().and_then(|measure| measure());
             let own = node.store.backend().sizes()?.disk;
             self.disk = (free.map(|free| free.saturating_add(own)), now + NEAR_INTERVAL);
+            let (live, history_bytes) = store.live_and_history_size().unwrap_or_default();
+            let space = self.space(quota, live).with_compression(history_bytes, own);
+            history
+                .size_on_disk
+                .store(space.size_max_on_disk(), Ordering::Relaxed);
             if free.is_some_and(|free| free < own) {
                 node.hub.release_views();
             }
@@ -73,7 +79,7 @@ impl CompactWhenFull {
         self.ages
             .note(store.view().revision(), live.max(undoable), node.clock.now());
         // Without compression, so that the checks are frequent before the next writes could fill the disk.
-        let space = self.space(node.quota.bytes().unwrap_or(u64::MAX), live);
+        let space = self.space(quota, live);
         history.size_max.store(space.size_max(), Ordering::Relaxed);
         let extended = space.extended_size_max();
         history.extended_size_max.store(extended, Ordering::Relaxed);
@@ -96,6 +102,7 @@ impl CompactWhenFull {
             disk: self.disk.0,
             live,
             recent_live: self.ages.recent_live(),
+            agreed: 0,
         }
     }
 
@@ -115,11 +122,15 @@ impl CompactWhenFull {
             return Ok(());
         }
         node.history.ask_voters.notify_one();
-        let (Some((live, history)), Some(quota)) = (sizes, node.agreed_history_quota()) else {
+        let (Some((live, history)), Some(agreed)) = (sizes, node.agreed_history_quota()) else {
             return Ok(());
         };
-        let space = self
-            .space(quota, live)
+        let quota = node.quota.bytes().unwrap_or(u64::MAX).max(agreed);
+        let space = Space {
+            agreed,
+            ..self.space(quota, live)
+        };
+        let space = space
             .with_compression(history, node.store.backend().sizes()?.disk)
             .for_compaction(node.state.alarms().no_space());
         let (Some(target), Ok(voter)) = (self.target(space, &view, history)?, node.as_voter()) else {

@@ -1,8 +1,8 @@
 //! The setting `compact-when-full`: the history gets the part of the quota that the live keys leave free.
 //!
 //! A voter discards the oldest history before the quota is reached (`jobs/compact_when_full.rs`). That can't be taken back,
-//! so a majority of the voters must have the setting and a full store too, and it must make room for writes. The disk of any
-//! voter limits the history as well, because no setting could give it more space. The log only gets an ordinary compaction.
+//! so a majority of the voters must have the setting and a full store too, and it must make room for writes. One voter's disk
+//! only decides alone once the history is larger than its free space. The log only gets an ordinary compaction.
 //!
 //! Only the live keys count against the quota, and the history may exceed it for a while: a recent deletion gets extra space,
 //! and a burst of writes can be faster than the compaction. Beyond that extra space, the writes wait (`space/purge.rs`).
@@ -40,7 +40,8 @@ impl Handle {
         self.node.wakeups.compact_when_full.wake();
     }
 
-    /// Returns the quota for which this member would discard history. `None` without [`Handle::compact_when_full`].
+    /// Returns the size at which this member would discard history, for its quota or its disk. `None` without
+    /// [`Handle::compact_when_full`].
     pub fn history_quota(&self) -> Option<u64> {
         self.node.history_quota()
     }
@@ -63,10 +64,11 @@ impl Shared {
 
     pub(crate) fn history_quota(&self) -> Option<u64> {
         let quota = self.quota.bytes().unwrap_or(u64::MAX);
-        self.history.is_enabled().then_some(quota)
+        let on_disk = self.history.size_on_disk.load(Ordering::Relaxed);
+        self.history.is_enabled().then_some(quota.min(on_disk))
     }
 
-    /// Returns the quota for which this member and a majority of the voters would discard history.
+    /// Returns the size at which this member and a majority of the voters would discard history.
     pub(crate) fn agreed_history_quota(&self) -> Option<u64> {
         let (own, others) = (self.history_quota()?, self.other_voters());
         self.history.voters.lock().agreed(own, &others, self.clock.now())
@@ -118,6 +120,8 @@ pub(crate) struct Space {
     pub(crate) live: u64,
     /// The most that the live keys took during the last [`UNDO_TIME`].
     pub(crate) recent_live: u64,
+    /// The size that a majority of the voters has room for. 0 for the limits of this member alone.
+    pub(crate) agreed: u64,
 }
 
 seeded_bugs::declare! {
@@ -131,6 +135,8 @@ seeded_bugs::declare! {
         DeletionLowersLimit,
         /// The tombstones of a deletion in several revisions push out its first ones.
         TombstonesCount,
+        /// One voter discards the history of all, although its disk still has room.
+        OneDiskDecides,
     }
 }
 
@@ -154,15 +160,23 @@ impl Space {
     #[seeded_bug(CompactionBug::CompactsInVain, return self)]
     pub(crate) fn for_compaction(self, has_alarm: bool) -> Space {
         let is_in_vain = self.live >= self.quota || (has_alarm && self.live > available_below(self.quota));
-        Space {
-            quota: if is_in_vain { u64::MAX } else { self.quota },
-            ..self
+        match is_in_vain {
+            true => Space {
+                quota: u64::MAX,
+                agreed: u64::MAX,
+                ..self
+            },
+            false => self,
         }
     }
 
     /// The history gets a quarter of the disk that the live keys leave, because rewrites, snapshots and the log need the rest.
     pub(crate) fn size_max(self) -> u64 {
-        self.quota.min(self.size_on_disk(4))
+        self.quota.min(self.size_max_on_disk())
+    }
+
+    pub(crate) fn size_max_on_disk(self) -> u64 {
+        self.size_on_disk(4)
     }
 
     /// Returns the limit while a recent deletion is kept. Half of the overshoot remains for bursts. The deleted keys already
@@ -187,9 +201,15 @@ impl Space {
         self.quota.saturating_add(extra).min(on_disk)
     }
 
+    /// While most voters have room, the history gets up to half of the disk. Beyond that, it could not even be rewritten.
+    #[seeded_bug(DiskBug::OneDiskDecides, self.agreed => 0u64)]
     #[seeded_bug(CompactionBug::DiskIgnored, return u64::MAX)]
     fn size_on_disk(self, divisor: u64) -> u64 {
-        let share = |disk: u64| disk.saturating_sub(self.live) / divisor;
+        let agreed = self.agreed.saturating_sub(self.live);
+        let share = |disk: u64| {
+            let room = disk.saturating_sub(self.live);
+            agreed.clamp(room / divisor, room / 2)
+        };
         let history = self.disk.map_or(u64::MAX, share);
         let history_min = DISK_HISTORY_BYTES_MIN.min(self.quota / 8);
         self.live.saturating_add(history.max(history_min))
@@ -348,6 +368,7 @@ mod tests {
                 disk: disk.map(|disk| disk * MIB),
                 live: live * MIB,
                 recent_live: 0,
+                agreed: 0,
             };
             [space.size_max(), space.extended_size_max()].map(|bytes| bytes / MIB)
         };
@@ -373,6 +394,7 @@ mod tests {
                     disk: Some(1010 * MIB),
                     live: 0,
                     recent_live: ages.recent_live(),
+                    agreed: 0,
                 };
                 space.with_compression(in_use, stored)
             };
@@ -390,6 +412,7 @@ mod tests {
             disk: Some(500 << 20),
             live: 2000 << 20,
             recent_live: 0,
+            agreed: 0,
         };
         [50, 200].into_iter().all(|history| {
             let space = space.with_compression(history << 20, (100 + history) << 20);
@@ -407,11 +430,35 @@ mod tests {
                     disk: Some(100 << 30),
                     live: 0,
                     recent_live: quota,
+                    agreed: 0,
                 };
                 let size_max = space.size_max_with_tombstones();
                 quota + quota * percent / 100 < HistoryLimits::new(size_max, 0).soft
                     && size_max < quota + overshoot(quota)
             })
+    }
+
+    /// A store has 100 MiB of history. Other files take a voter's disk, and perhaps those of the others.
+    fn one_disk_decides_only_when_it_runs_out() -> bool {
+        let space = |free: u64, agreed| Space {
+            quota: 2 << 30,
+            disk: Some((110 + free) << 20),
+            live: 10 << 20,
+            recent_live: 0,
+            agreed,
+        };
+        let frees = [0, 90, 110, 290, 310, 10_000];
+        frees.into_iter().all(|own| {
+            frees.into_iter().all(|others| {
+                let discards = space(own, space(others, 0).size_max()).size_max() < 110 << 20;
+                discards == (own < 100 || own.max(others) < 300)
+            })
+        })
+    }
+
+    #[test]
+    fn one_disk_costs_history_only_to_save_its_voter() {
+        assert!(one_disk_decides_only_when_it_runs_out());
     }
 
     #[test]
@@ -428,7 +475,8 @@ mod tests {
     seeded_bugs::test_detection!(seeded_bugs_are_found, DiskBug, || {
         !(disks_lose_history_only_for_real_space()
             && compressed_live_keys_lend_no_space()
-            && tombstones_have_room())
+            && tombstones_have_room()
+            && one_disk_decides_only_when_it_runs_out())
     });
 
     fn open() -> (Store, Writer) {

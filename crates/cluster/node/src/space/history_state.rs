@@ -23,6 +23,8 @@ pub(crate) struct HistoryState {
     pub(crate) size_max: AtomicU64,
     /// The same with the extra space for recent deletions.
     pub(crate) extended_size_max: AtomicU64,
+    /// The size that its disk alone allows, given how well the store compresses.
+    pub(crate) size_on_disk: AtomicU64,
     pub(crate) voters: Mutex<VoterQuotas>,
     /// Requests new answers for `voters`.
     pub(crate) ask_voters: Notify,
@@ -34,6 +36,7 @@ impl Default for HistoryState {
             free_bytes: OnceLock::new(),
             size_max: u64::MAX.into(),
             extended_size_max: u64::MAX.into(),
+            size_on_disk: u64::MAX.into(),
             voters: Mutex::default(),
             ask_voters: Notify::new(),
         }
@@ -47,7 +50,7 @@ impl HistoryState {
     }
 }
 
-/// The quotas of the other members that have `compact-when-full`, and when they were asked.
+/// The sizes at which the other members with `compact-when-full` would discard history, and when they were asked.
 #[derive(Default)]
 pub(crate) struct VoterQuotas(BTreeMap<MemberId, (u64, Duration)>);
 

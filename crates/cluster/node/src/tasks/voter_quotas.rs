@@ -1,5 +1,6 @@
 //! Asks the other voters at which size they would discard history, when this member's store is nearly full.
 
+use crate::space::available_below;
 use crate::space::history_state::ANSWER_LIFETIME;
 use crate::state::shared::Shared;
 use std::sync::Arc;
@@ -13,10 +14,12 @@ pub(crate) async fn run(node: Arc<Shared>) {
             let pause = tokio::time::sleep(ANSWER_LIFETIME / 3);
             ask(&node).await;
             let (own, agreed) = (node.history_quota(), node.agreed_history_quota());
-            if !std::mem::replace(&mut was_outvoted, agreed != own) && agreed != own {
+            // Equal disks never have exactly the same free space.
+            let is_outvoted = agreed.is_none_or(|agreed| Some(available_below(agreed)) > own);
+            if !std::mem::replace(&mut was_outvoted, is_outvoted) && is_outvoted {
                 tracing::warn!(
                     "keeping the history although this member's store is nearly full, because most voters have a larger \
-                     quota, lack compact-when-full or do not respond; give all members the same settings"
+                     quota or disk, lack compact-when-full or do not respond; give all members the same settings"
                 );
             }
             pause.await;
