@@ -296,7 +296,9 @@ fn alarms(overview: &OverviewResponse, health: &[MemberHealth], found: &mut Foun
                 let steps = if has_room {
                     "There is room again. Run `quoratectl alarm disarm`.".to_owned()
                 } else {
-                    space::advice(status, health, " and `quoratectl alarm disarm`")
+                    let cause = fullest.and_then(|member| space::smaller_quota(member, &overview.members));
+                    cause.unwrap_or_default()
+                        + &space::advice(status, health, " and `quoratectl alarm disarm`")
                 };
                 let description = "The store is full, and the cluster rejects writes.".to_owned();
                 let problem = found.add_kind(Kind::StoreFull, 0, description);

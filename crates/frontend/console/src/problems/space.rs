@@ -1,7 +1,7 @@
 //! The advice for a store near its quota, by what fills it.
 
-use super::{USED_PERCENT, percent};
-use crate::pb::{MemberHealth, MemberStatus};
+use super::{USED_PERCENT, name_or_id, percent};
+use crate::pb::{MemberHealth, MemberOverview, MemberStatus};
 
 /// Returns whether a store would accept writes without its alarm, for example because its quota was raised.
 pub(super) fn has_room(status: &MemberStatus, health: Option<&MemberHealth>) -> bool {
@@ -11,13 +11,31 @@ pub(super) fn has_room(status: &MemberStatus, health: Option<&MemberHealth>) -> 
     percent(size, status.db_quota_bytes) < USED_PERCENT
 }
 
+/// Returns the advice for a member whose quota is smaller than another's, or nothing.
+pub(super) fn smaller_quota(member: &MemberOverview, members: &[MemberOverview]) -> Option<String> {
+    let quota =
+        |member: &MemberOverview| Some(member.status.as_ref()?.db_quota_bytes).filter(|quota| *quota > 0);
+    let (own, largest) = (quota(member)?, members.iter().filter_map(quota).max()?);
+    (own < largest).then(|| {
+        format!(
+            "The quotas differ: member {} has {}, and another has {}. Give all the same `quota-backend-bytes`. ",
+            name_or_id(member),
+            size(own),
+            size(largest)
+        )
+    })
+}
+
+fn size(bytes: i64) -> String {
+    format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
+}
+
 /// `then` follows the commands that free the space.
 pub(super) fn advice(status: Option<&MemberStatus>, health: Option<&MemberHealth>, then: &str) -> String {
     let defrag = format!("`quoratectl defrag --cluster`{then}");
     let revision = status.map_or("REVISION".to_owned(), |status| status.revision.to_string());
     let compact = format!("`quoratectl compaction --physical {revision}`, then {defrag}");
     let (used, quota) = status.map_or((0, 0), |status| (status.db_in_use_bytes, status.db_quota_bytes));
-    let size = |bytes: i64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
     let warning = "Compacted changes can no longer be rolled back.";
     // Only members with `compact-when-full` report this size. They free the space and clear the alarm by themselves.
     if let Some(live) = health.map(|health| health.live_bytes).filter(|live| *live > 0) {
@@ -91,6 +109,24 @@ mod tests {
             let advice = advice(Some(&status), Some(&health), "");
             assert!(advice.starts_with(expected), "{advice}");
         }
+    }
+
+    #[test]
+    fn a_member_with_a_smaller_quota_is_named() {
+        let members = [("a", 8), ("b", 2), ("c", 0)].map(|(name, quota)| MemberOverview {
+            name: name.to_owned(),
+            status: Some(MemberStatus {
+                db_quota_bytes: quota << 20,
+                ..Default::default()
+            }),
+            ..Default::default()
+        });
+        let [a, b, c] = members.each_ref().map(|member| smaller_quota(member, &members));
+        assert_eq!((a, c), (None, None));
+        assert!(
+            b.unwrap()
+                .contains("member b has 2.0 MiB, and another has 8.0 MiB")
+        );
     }
 
     #[test]
