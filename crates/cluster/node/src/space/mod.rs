@@ -38,6 +38,8 @@ seeded_bugs::declare! {
         IgnoresCompactorKey,
         /// A store loses its history although its live keys fill it.
         CompactsLiveStore,
+        /// A store loses all its history, because the live keys leave less than a quarter free.
+        AimsBelowLiveKeys,
     }
 }
 

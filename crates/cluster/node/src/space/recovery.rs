@@ -44,7 +44,9 @@ impl Compactor {
     /// Returns the revision to compact while the NOSPACE alarm is active, if any.
     ///
     /// Each step removes the older half of the revisions, so that watchers and paged lists keep as many as possible. The
-    /// steps end when a quarter of the quota is free. There are none if the live keys alone would keep the alarm active.
+    /// steps end when a quarter of the quota is free, or when the history takes half of what the live keys leave below the
+    /// alarm. There are none if the live keys alone would keep the alarm active.
+    #[seeded_bug(SpaceBug::AimsBelowLiveKeys, history <= live.abs_diff(available_below(quota)) / 2 => false)]
     #[seeded_bug(SpaceBug::CompactsTooMuch, store.compaction_pending() => false)]
     #[seeded_bug(SpaceBug::IgnoresCompactorKey, has_key => false)]
     #[seeded_bug(SpaceBug::CompactsUnasked, self.announced.load(..) => true)]
@@ -66,8 +68,11 @@ impl Compactor {
             return Ok(None);
         }
         store.measure_live_size(is_stopping)?;
-        let is_in_vain = |(live, _): (u64, u64)| live > available_below(quota);
-        if store.live_and_history_size().is_none_or(is_in_vain) {
+        let Some((live, history)) = store.live_and_history_size() else {
+            return Ok(None);
+        };
+        let is_in_vain = live > available_below(quota);
+        if is_in_vain || history <= live.abs_diff(available_below(quota)) / 2 {
             return Ok(None);
         }
         let (compacted, current) = (view.compacted().0.max(0), view.revision().0);

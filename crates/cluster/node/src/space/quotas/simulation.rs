@@ -309,7 +309,11 @@ fn a_full_store_recovers(rng: &mut StdRng) -> Outcome {
         compactor.announce();
     }
     let is_full_of_keys = rng.random_bool(0.25);
-    while is_full_of_keys && member.store.sizes().in_use < STORE_BYTES / 100 * 92 {
+    let keys_percent = match is_full_of_keys {
+        true => 92,
+        false => [0, 74][rng.random_range(0..2)],
+    };
+    while member.store.sizes().in_use < STORE_BYTES / 100 * keys_percent {
         member.write(
             format!("/nodes/{}", member.store.view().revision()).into(),
             Some(2000),
@@ -331,7 +335,7 @@ fn a_full_store_recovers(rng: &mut StdRng) -> Outcome {
     if (has_key || announces) && !is_full_of_keys {
         ensure!(in_use < STORE_BYTES / 10 * 9, "the store is still full");
         ensure!(
-            in_use > STORE_BYTES / 3,
+            in_use > STORE_BYTES / 3 && view.compacted() < view.revision(),
             "too much was compacted: {in_use} bytes are left"
         );
     } else {
