@@ -13,6 +13,8 @@ seeded_bugs::declare! {
         EndorsementIgnored,
         /// Only the endorsement of a known member counts, and not one of its successors.
         ChainIgnored,
+        /// A known member gets a new endorser, which it may have endorsed itself.
+        EndorsersFormCircle,
         /// What a removed member has endorsed can still endorse others.
         ChainOutlivesRemoval,
         /// A proof is valid for every process of its receiver.

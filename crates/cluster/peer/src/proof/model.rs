@@ -547,6 +547,7 @@ fn check_procedures() -> Check {
     block_on(check_takeovers())?;
     block_on(check_silence())?;
     block_on(check_chain_of_removed())?;
+    block_on(check_mutual_endorsements())?;
     PROCEDURES.iter().try_for_each(|(begins_old, steps)| {
         let mut steps = steps.iter().copied();
         run(*begins_old, |_| steps.next())
@@ -646,6 +647,25 @@ async fn check_chain_of_removed() -> Check {
         true => Err("a chain outlives the member at its start".into()),
         false => Ok(()),
     }
+}
+
+/// Two members have joined while another was down, and have also endorsed each other. Neither must lose its access.
+async fn check_mutual_endorsements() -> Check {
+    let mut world = World::new(false).await;
+    world.take(Step::EnableAuth).await?;
+    world.stop(3);
+    let (mut first, mut second) = (trust(101, None), trust(102, None));
+    endorse(&mut trust(3, world.machines[&3].disk.clone()), &mut first);
+    endorse(&mut first, &mut second);
+    endorse(&mut second, &mut first);
+    let newcomers = [(101, first), (102, second)].map(|(id, trust)| (id, world.authenticator(id, trust).0));
+    for (id, newcomer) in newcomers.iter().cycle().take(4) {
+        let proof = newcomer.introduce(&url(1), Callee::Any).await.unwrap();
+        if !world.is_accepted(*id, proof, 1).await {
+            return Err(format!("{id} is locked out by a circle of endorsements"));
+        }
+    }
+    Ok(())
 }
 
 /// A member loses its disk. The leader removes it, and the next leader must add its successor.

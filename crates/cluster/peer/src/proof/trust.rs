@@ -362,7 +362,15 @@ impl Trust {
         }
     }
 
+    #[seeded_bug(ProofBug::EndorsersFormCircle, *key == other.key => false)]
     fn accept_endorsed(&mut self, other: &Introduction, roster: &Roster) -> bool {
+        // Another endorser could be one that this member has endorsed itself, and such a circle leads to no known member.
+        if self
+            .known_keys(MemberId(other.member), roster)
+            .any(|key| *key == other.key)
+        {
+            return true;
+        }
         // The newest, because its member is the least likely to be removed soon.
         let newest = other.endorsements.iter().rev().take(ENDORSEMENTS_MAX);
         let mut links = newest.map(|endorsement| Link::new(other.member, &other.key, endorsement));
