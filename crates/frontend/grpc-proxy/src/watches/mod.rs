@@ -28,7 +28,7 @@ use std::marker::PhantomData;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use tonic::codec::{BufferSettings, Codec};
@@ -234,8 +234,16 @@ impl Watches {
         Resumption { outage, continuity }: &mut Resumption,
     ) -> Status {
         let wants_progress = Arc::new(Notify::new());
+        // A stream stays open for as long as it could have further requests, even if nobody reads its responses.
+        let (_in_use, ended) = oneshot::channel::<()>();
         // Boxed, because its state would stay allocated as long as the watch.
-        let opened = Box::pin(self.create(connection, request.clone(), caller, Arc::clone(&wants_progress)));
+        let opened = Box::pin(self.create(
+            connection,
+            request.clone(),
+            caller,
+            Arc::clone(&wants_progress),
+            ended,
+        ));
         let (mut responses, _pooled) = match opened.await {
             Ok(opened) => opened,
             Err(status) => return status,
@@ -266,7 +274,7 @@ impl Watches {
             let response = tokio::select! {
                 response = responses.message() => Some(response),
                 () = progress.notified(), if check.is_reliable() => None,
-                () = tokio::time::sleep(PROGRESS_RETRY), if awaits_progress => None,
+                () = async { tokio::time::sleep(self.paced(PROGRESS_RETRY)).await }, if awaits_progress => None,
                 // A quiet watch must keep up with the cluster's revision, or it cannot resume after a compaction.
                 () = &mut progress_due, if check.is_reliable() => {
                     progress_due.as_mut().reset(Instant::now() + self.progress_interval());
@@ -306,8 +314,13 @@ impl Watches {
 
     /// Returns the time until the next regular request for progress.
     fn progress_interval(&self) -> Duration {
+        self.paced(ProgressCheck::INTERVAL)
+    }
+
+    /// Stretches the pause between two requests for progress if there are many watches.
+    fn paced(&self, pause: Duration) -> Duration {
         let watches = u32::try_from(self.state.lock().tasks.len()).unwrap_or(u32::MAX);
-        ProgressCheck::INTERVAL.max(PROGRESS_SPACING * watches)
+        pause.max(PROGRESS_SPACING * watches)
     }
 
     /// Opens a stream at a member with one watch. Each notification of `wants_progress` sends a request for progress.
@@ -317,12 +330,14 @@ impl Watches {
         request: WatchCreateRequest,
         caller: &Caller,
         wants_progress: Arc<Notify>,
+        ended: oneshot::Receiver<()>,
     ) -> Result<(Streaming<WatchResponse>, client::PooledChannel), Status> {
         let progress = futures::stream::unfold(wants_progress, |wanted| async {
             wanted.notified().await;
             Some((RequestUnion::ProgressRequest(WatchProgressRequest {}), wanted))
         });
-        let requests = futures::stream::iter(ProgressCheck::opening(request)).chain(progress);
+        let requests =
+            futures::stream::iter(ProgressCheck::opening(request)).chain(progress.take_until(ended));
         let mut request = Request::new(requests.map(wrap).boxed());
         set_caller(request.metadata_mut(), caller);
         let pooled = Lane::Waiting.acquire(connection).await?;

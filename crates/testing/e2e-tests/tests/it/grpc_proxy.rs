@@ -109,6 +109,20 @@ async fn watchers_share_a_watch_and_survive_member_failures() {
     let written = writer.finish_and_check(&urls, "w").await;
     let last = written.values().copied().max().unwrap();
     watchers.finish_and_check(last).await;
+    // The proxy's own watches end with the last of their watchers.
+    eventually(TIMEOUT, || async {
+        for member in &cluster.members {
+            let left = metric(
+                member.client_port,
+                "/metrics",
+                "etcd_debugging_mvcc_watcher_total",
+            )
+            .await?;
+            ensure!(left == 0.0, "{left} watchers are left at a member");
+        }
+        Ok(())
+    })
+    .await;
 }
 
 /// Fault: calls stay at a member that hangs, so leases expire, and a lock goes to a client that never learns of it.
