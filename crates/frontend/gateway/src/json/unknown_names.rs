@@ -144,8 +144,8 @@ impl Walk {
             Intent::Spelling(field) if given(field) != Some(value) => {
                 Some(format!("did you mean {:?}?", field.name()))
             }
-            // `"prevExist": false` is a condition too.
-            Intent::Condition if value.is_boolean() => Some(MISPLACED_CONDITION.into()),
+            // `"prevExist": false` and `"prevIndex": 0` are conditions too.
+            Intent::Condition if value.is_boolean() || value.is_number() => Some(MISPLACED_CONDITION.into()),
             _ if is_default(value) => None,
             Intent::Synonym(field) if given(field).is_none_or(is_default) => {
                 Some(format!("did you mean {:?}?", field.name()))
@@ -427,6 +427,7 @@ mod tests {
             ),
             (Rpc::Txn, json!({"compare": [{"rev": "7"}]}), "another meaning"),
             (Rpc::Put, json!({"prevExist": false}), "transaction"),
+            (Rpc::Put, json!({"prevIndex": 0}), "transaction"),
             (
                 Rpc::Put,
                 json!({"if": [{"key": "YQ==", "version": 1}]}),
