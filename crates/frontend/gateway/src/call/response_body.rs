@@ -25,6 +25,10 @@ use std::task::{Context, Poll, ready};
 use tonic::{Code, Status};
 
 /// Body of any response.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a box would cost each call an allocation"
+)]
 pub(crate) enum ResponseBody {
     /// The response messages of a gRPC call.
     Rpc(RpcBody),
