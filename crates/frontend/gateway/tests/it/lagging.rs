@@ -80,7 +80,11 @@ async fn clients_are_sent_away_until_the_member_has_caught_up() {
         leader_loss_timeout: Some(Duration::from_secs(600)),
         ..Default::default()
     };
-    let server = Server::with_node(options, |node| node.archive = Some(brake.clone())).await;
+    let server = Server::with_node(options, |node| {
+        node.archive = Some(brake.clone());
+        node.peers = Arc::new(crate::support::NoPeers { can_call: true });
+    })
+    .await;
     let second = pb::MemberAddRequest {
         peer_urls: vec!["http://127.0.0.1:1".into()],
         is_learner: false,

@@ -184,12 +184,16 @@ fn node_options(data: &TempDir, registry: prometheus::Registry) -> node::Options
     };
     node::Options {
         registry,
-        ..node::Options::for_tests(data.path().to_owned(), bootstrap, Arc::new(NoPeers))
+        ..node::Options::for_tests(data.path().to_owned(), bootstrap, Arc::new(NoPeers::default()))
     }
 }
 
 /// Peers and transport of a cluster with a single member.
-struct NoPeers;
+#[derive(Default)]
+pub struct NoPeers {
+    /// Whether a leader that a test makes up counts as one that can be called.
+    pub can_call: bool,
+}
 
 impl Peers for NoPeers {
     fn keep_alive(&self, _: MemberId, _: LeaseId) -> BoxFuture<node::Result<i64>> {
@@ -219,6 +223,10 @@ impl Peers for NoPeers {
 
     fn connected_for(&self, _: MemberId) -> Option<Duration> {
         None
+    }
+
+    fn can_call(&self, _: MemberId) -> bool {
+        self.can_call
     }
 
     /// A new voter calls once and is never heard of again, so tests can lose the quorum by adding one.
