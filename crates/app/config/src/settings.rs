@@ -33,6 +33,8 @@ pub struct Settings {
     pub ignored: Vec<String>,
     /// Values without effect, which may have been meant for a protection, a directory, the membership or the backup.
     pub(crate) ignored_values: Vec<Ignored>,
+    /// Values of flags that were given again with an empty value.
+    pub(crate) emptied: Vec<Ignored>,
     /// `audit.rules` of a file, if it has them.
     pub(crate) audit_rules: Option<Vec<RuleSettings>>,
     /// `limits.users`, `limits.certificates` and `limits.addresses` of a file.
@@ -109,16 +111,13 @@ impl Settings {
 
     /// A script's unset variable can empty a flag that has asked for a protection. Any other value replaces it on purpose.
     fn set_argument(&mut self, flag: &'static Flag, value: &str) -> Result<(), String> {
-        let earlier = self.values.get(flag.name).filter(|_| value.is_empty());
-        if let Some(earlier) = earlier.filter(|earlier| crate::protection::is_asked(flag, earlier)) {
-            self.ignored_values.push(Ignored {
+        if !value.is_empty() {
+            self.emptied.retain(|emptied| emptied.flag != Some(flag.name));
+        } else if let Some(earlier) = self.values.get(flag.name) {
+            self.emptied.push(Ignored {
                 flag: Some(flag.name),
                 value: earlier.clone(),
                 source: Source::Unknown(format!("--{} is given again with an empty value", flag.name)),
-            });
-        } else if !value.is_empty() {
-            self.ignored_values.retain(|ignored| {
-                ignored.flag != Some(flag.name) || !crate::protection::is_asked(flag, &ignored.value)
             });
         }
         self.set(flag, value)

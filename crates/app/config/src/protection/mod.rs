@@ -31,7 +31,7 @@ pub(crate) fn run(settings: &Settings, allowed: &UnsafeAllow, has_file: bool) ->
         false => format!("--{}", flag.name),
     };
     let mut errors = Vec::new();
-    for ignored in &settings.ignored_values {
+    for ignored in settings.ignored_values.iter().chain(&settings.emptied) {
         let Some(flag) = ignored.flag.and_then(flag::find) else {
             continue;
         };

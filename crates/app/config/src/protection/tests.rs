@@ -140,10 +140,8 @@ fn each_refusal_names_the_settings_and_the_fix() {
     assert!(
         starts(
             "",
-            &format!(
-                "--listen-client-urls=https://0.0.0.0:1 --advertise-client-urls=https://a:1 \
-                 --auto-tls --trusted-ca-file=a --client-cert-auth"
-            )
+            "--listen-client-urls=https://0.0.0.0:1 --advertise-client-urls=https://a:1 \
+             --auto-tls --trusted-ca-file=a --client-cert-auth"
         )
         .security
         .client
