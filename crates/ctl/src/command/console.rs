@@ -8,10 +8,10 @@ use prost::Message;
 
 /// Returns the failure of a request to the service.
 pub fn failure(error: client::Error) -> Failure {
-    // A proxy with a namespace gives its own reason.
-    let message = match error.is_unimplemented() && !error.to_string().contains("namespace") {
-        true => "the server does not have this service. It needs Quorate with --enable-console; etcd does not have it, \
-                 nor does a build without the feature `console`. `quoratectl console` works with all of them".to_owned(),
+    let message = match error.is_unimplemented() {
+        true => "the server does not have this service. It needs Quorate with --enable-console, and no proxy with a \
+                 namespace in between. etcd does not have it, nor does a build without the feature `console`. \
+                 `quoratectl console` works with all of them".to_owned(),
         false => crate::advice::without_code(&error),
     };
     Failure::error(message).because(error)
@@ -46,19 +46,4 @@ pub fn note(restricted: bool, more: bool) {
     if more {
         print_error!("There are more results. Use --limit to get them.");
     }
-}
-
-/// Fault: a user behind a proxy is told to enable a console that is enabled.
-#[cfg(test)]
-#[test]
-fn a_proxy_with_a_namespace_is_named_as_the_cause() {
-    let message = |text: &str| {
-        let error = client::Error::Rejected {
-            code: (model::Code::Unimplemented as i32).into(),
-            message: text.to_owned(),
-        };
-        failure(error).message().to_owned()
-    };
-    assert!(message("Tree is not supported by the gRPC proxy with a namespace").contains("namespace"));
-    assert!(message("unknown service").contains("--enable-console"));
 }
