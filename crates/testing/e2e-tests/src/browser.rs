@@ -171,7 +171,9 @@ impl Tab {
     /// Returns the value of a JavaScript expression, after waiting for it if it is a promise.
     pub async fn eval(&mut self, script: &str) -> anyhow::Result<Value> {
         let params = json!({ "expression": script, "awaitPromise": true, "returnByValue": true });
-        let mut result = self.call("Runtime.evaluate", params).await;
+        // A navigation cancels the call.
+        let result = tokio::time::timeout(TIMEOUT, self.try_call("Runtime.evaluate", params)).await;
+        let mut result = result.unwrap_or_else(|_| panic!("{script}: no response from the browser"))?;
         if !result["exceptionDetails"].is_null() {
             bail!("{script}: {}", result["exceptionDetails"]);
         }
@@ -205,6 +207,9 @@ impl Tab {
 
     /// Clicks the first visible element that matches the selector and has exactly this text, as soon as there is one.
     pub async fn click(&mut self, selector: &str, text: &str) {
+        // Until the next frame, the page still has what the last click has closed. A hidden tab gets no frames.
+        let frame = "new Promise((done) => { requestAnimationFrame(() => done(true)); setTimeout(done, 500, true); })";
+        self.wait_for(frame).await;
         let script = format!(
             "(() => {{ const found = [...document.querySelectorAll({})].find((element) => element.checkVisibility() \
              && !element.disabled && element.textContent.trim() === {}); found?.click(); return Boolean(found); }})()",

@@ -232,6 +232,7 @@ async fn lock_dialogs_do_what_they_say() {
     tab.wait_for_text("Not removed: this client has acquired the lock")
         .await;
     tab.click("dialog button", "Cancel").await;
+    tab.wait_for("!document.querySelector('dialog')").await;
 
     tab.wait_for_text("2 waiting").await;
     tab.click("button", "Remove").await;
