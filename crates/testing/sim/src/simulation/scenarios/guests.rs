@@ -43,8 +43,8 @@ impl Simulation {
                 alarm: pb::AlarmType::Nospace as i32,
             })
         };
-        // As history, so that a compaction would make room.
-        self.expect_one_entry(leader, put(&"x".repeat(Scenario::QUOTA as usize)))?;
+        // As history, so that a compaction would make room. A learner tolerates a tenth beyond its quota.
+        self.expect_one_entry(leader, put(&"x".repeat(2 * Scenario::QUOTA as usize)))?;
         self.expect_one_entry(replica, put("at the replica"))?;
         if !*self.node(replica)?.lag_watch().borrow() {
             return Err(format!("h{replica} stays ready beyond its quota"));
