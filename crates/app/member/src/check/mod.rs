@@ -185,6 +185,15 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
     }
     report.require(options::console_options(config));
     #[cfg(feature = "continuous-backup")]
+    if let Some(archive::Location::Directory(dir)) = config.backup.as_ref().map(|backup| &backup.location)
+        && !dir.is_dir()
+    {
+        report.warn(format!(
+            "the backup destination {} is not a directory",
+            dir.display()
+        ));
+    }
+    #[cfg(feature = "continuous-backup")]
     if let Some(file) = config
         .backup
         .as_ref()
