@@ -275,7 +275,7 @@ const PAGES: &[Page] = &[
             ),
             (
                 "Restore a cluster from a snapshot",
-                "quorateutl member restore backup.db --config-file=/etc/quorate/quorate.yaml",
+                "quorateutl member restore backup.db",
             ),
         ],
     },
@@ -325,7 +325,7 @@ const PAGES: &[Page] = &[
         examples: &[
             (
                 "To restore a member in place and keep its previous data, use member restore",
-                "quorateutl member restore backup.db --config-file=/etc/quorate/quorate.yaml",
+                "quorateutl member restore backup.db",
             ),
             (
                 "Restore a single-member cluster",
@@ -354,7 +354,7 @@ const PAGES: &[Page] = &[
             ),
             (
                 "To return a cluster to the time before a mistake, use member restore",
-                "quorateutl member restore --config-file=/etc/quorate/quorate.yaml --to-time=2026-12-18T16:45:00Z",
+                "quorateutl member restore --to-time=2026-12-18T16:45:00Z",
             ),
         ],
     },

@@ -17,7 +17,8 @@ pub(super) fn complete(command: &mut Command, engines: Engines) -> Result {
         Command::Backup(Backup::Snapshot(flags)) => &mut flags.source,
         _ => return Ok(()),
     };
-    if let Some(file) = &source.config_file {
+    let packaged = crate::member::packaged_file().filter(|_| source.from.is_empty());
+    if let Some(file) = source.config_file.as_deref().or(packaged) {
         let settings = crate::member::read_settings(Some(file), engines)?;
         if source.from.is_empty() {
             let missing = || Failure::error(format!("{file} has no backup destination; give --from"));

@@ -20,7 +20,7 @@ pub(crate) enum Member {
 
 #[derive(Args, Debug)]
 pub(crate) struct Settings {
-    /// Path to the member's configuration file [default: use the ETCD_ environment variables]
+    /// Path to the member's configuration file [default: the ETCD_ environment variables, or else /etc/quorate/quorate.yaml]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub config_file: Option<String>,
 }
@@ -108,12 +108,9 @@ pub(crate) const PAGES: &[Page] = &[
         examples: &[
             (
                 "Restore to a point in time. This prints the command to run on the other voters",
-                "quorateutl member restore --config-file=/etc/quorate/quorate.yaml --to-time=2026-12-18T16:45:00Z",
+                "quorateutl member restore --to-time=2026-12-18T16:45:00Z",
             ),
-            (
-                "Restore a snapshot",
-                "quorateutl member restore backup.db --config-file=/etc/quorate/quorate.yaml",
-            ),
+            ("Restore a snapshot", "quorateutl member restore backup.db"),
         ],
     },
     Page {
@@ -121,7 +118,7 @@ pub(crate) const PAGES: &[Page] = &[
         args: &[],
         examples: &[(
             "Recover from the last surviving member",
-            "quorateutl member force --config-file=/etc/quorate/quorate.yaml",
+            "quorateutl member force",
         )],
     },
     Page {
@@ -129,7 +126,7 @@ pub(crate) const PAGES: &[Page] = &[
         args: &[("FILE", "Snapshot to create")],
         examples: &[(
             "Save the data from before the last restore",
-            "quorateutl member export previous.db --previous=1 --config-file=/etc/quorate/quorate.yaml",
+            "quorateutl member export previous.db --previous=1",
         )],
     },
     Page {
@@ -137,7 +134,7 @@ pub(crate) const PAGES: &[Page] = &[
         args: &[],
         examples: &[(
             "Prepare a machine to join as a new member",
-            "quorateutl member set-aside --config-file=/etc/quorate/quorate.yaml",
+            "quorateutl member set-aside",
         )],
     },
 ];

@@ -22,7 +22,7 @@ mod voters;
 
 pub(crate) use machine::at;
 pub(crate) use restore::quote;
-pub(crate) use settings::read as read_settings;
+pub(crate) use settings::{packaged_file, read as read_settings};
 pub(crate) use swap::aside_number;
 
 use crate::Result;

@@ -6,6 +6,8 @@ use ctl::Failure;
 use std::path::PathBuf;
 use storage_engines::Engines;
 
+const PACKAGED_FILE: &str = "/etc/quorate/quorate.yaml";
+
 pub(crate) struct Settings {
     pub name: String,
     pub peer_urls: Vec<String>,
@@ -21,7 +23,13 @@ pub(crate) struct Settings {
     pub backup_key_file: Option<PathBuf>,
 }
 
-/// Reads a configuration file, or else the `ETCD_` variables.
+/// Returns the file of the packaged service, if this machine has it.
+pub(crate) fn packaged_file() -> Option<&'static str> {
+    // One that only root may read counts too, so that the error says so.
+    Some(PACKAGED_FILE).filter(|file| !matches!(std::fs::exists(file), Ok(false)))
+}
+
+/// Reads a configuration file, or else the `ETCD_` variables, or else the file of the packaged service.
 #[cfg(target_os = "linux")]
 pub(crate) fn read(file: Option<&str>, engines: Engines) -> Result<Settings> {
     use config::command_line::{self, CommandLineError, Request};
@@ -38,6 +46,8 @@ pub(crate) fn read(file: Option<&str>, engines: Engines) -> Result<Settings> {
             "give the member's --config-file, or set ETCD_DATA_DIR and its other ETCD_ variables",
         )
     };
+    // Any setting in the environment may be meant for another member than the service.
+    let file = file.or_else(|| packaged_file().filter(|_| variables.is_empty()));
     let (flag, mut variables) = match file {
         Some(file) if !file.is_empty() => {
             // The others come from the operator's shell, and would not change what the file says.
