@@ -14,6 +14,7 @@ mod blocking;
 mod cli;
 mod command;
 pub mod completion;
+mod confirmation;
 mod context;
 mod exit;
 mod file_access;
@@ -32,9 +33,11 @@ mod web;
 
 pub use cli::dispatch::ETCD_VERSION;
 pub use cli::help::documented as command_line;
+pub use command::access::application::prefix_permissions;
 pub use command::access::user::new_password;
 pub use command::completion::{PAGES as COMPLETION_PAGES, script as completion_script};
 pub use command::keys::{txn, watch_args};
+pub use confirmation::confirm;
 pub use exit::report::Failure;
 #[doc(hidden)]
 pub use {

@@ -1,7 +1,7 @@
 //! `quorateutl`: etcdutl's commands, flags, exit codes and output.
 //!
-//! Prepares new clusters. Works on snapshots, on continuous backups, and on the data directories of stopped servers, of Quorate and of etcd.
-//! Uses the network only for backups in cloud storage, and to restore keys into a running cluster.
+//! Sets up and configures clusters. Works on snapshots, on continuous backups, and on the data directories of stopped servers, of Quorate and of etcd.
+//! Uses the network only for `setup apply`, for backups in cloud storage, and to restore keys into a running cluster.
 
 #![deny(clippy::print_stdout)]
 

@@ -33,7 +33,8 @@ use support::Unsafe;
 
 pub fn run(mut cli: Cli, engines: Engines) -> Result {
     let formats = match cli.command {
-        Command::Setup(_) | Command::Completion(_) => Format::OF_TEXT,
+        Command::Setup(ref flags) if !flags.has_summary() => Format::OF_TEXT,
+        Command::Completion(_) => Format::OF_TEXT,
         _ => Format::OF_SUMMARY,
     };
     let printer = Printer::new(Format::parse(&cli.global.write_out, formats)?);
@@ -51,7 +52,7 @@ fn dispatch(cli: &Cli, printer: &Printer, engines: Engines) -> Result<Summary> {
         false => NextRevision::ByLeader,
     };
     match &cli.command {
-        Command::Setup(flags) => crate::setup::run(flags).map(|()| Summary::data(())),
+        Command::Setup(flags) => crate::setup::run(flags, printer),
         Command::Defrag(flags) => defrag::run(flags, timeout, engines),
         Command::Hashkv(flags) => hash_kv::run(flags, timeout, engines),
         Command::Snapshot(Snapshot::Restore(flags)) => restore::run(flags, timeout, next_revision),

@@ -23,7 +23,7 @@ pub(super) const PEER: &str = "peer";
 
 const DAY_SECS: i64 = 86_400;
 const CA_DAYS: i64 = 20 * 365;
-/// Replacing a CA takes three rounds through all applications, so the warning comes a whole renewal period ahead.
+/// Replacing a CA takes a round through all applications, so the warning comes a whole renewal period ahead.
 const CA_WARNING_DAYS: u16 = 365;
 /// Begins the common name of each CA that this tool has made.
 pub(super) const CA_PREFIX: &str = "Quorate ";
@@ -72,32 +72,37 @@ pub(super) struct Authority {
     pub trusted: Vec<PemCertificate>,
     /// The one that belongs to the key.
     pub certificate: Certificate,
-    issuer: Issuer<'static, KeyPair>,
+    /// `None` if the folder lacks the key, as a clone from git does.
+    issuer: Option<Issuer<'static, KeyPair>>,
 }
 
 pub(super) struct Authorities {
     pub clients: Authority,
+    /// The same as `clients`, except while the CAs are being replaced.
+    pub servers: Authority,
     pub peers: Authority,
 }
 
+/// Returns the files of two new CAs, and an `initial-cluster-token` that no other cluster has.
+pub(super) fn generate(now_secs: i64) -> Result<(Files, String)> {
+    let (mut files, mut token) = (Files::new(), String::new());
+    for (name, port) in [(CA, "client"), (PEER_CA, "peer")] {
+        let key = KeyPair::generate().map_err(Failure::error)?;
+        // Unique, so that clients can trust two clusters, or an old and a new CA.
+        let mut params = ca_params(&format!("{CA_PREFIX}{port} CA {}", label(&key)));
+        params.not_before = time(now_secs - LEEWAY_SECS);
+        params.not_after = time(now_secs + CA_DAYS * DAY_SECS);
+        files.extend(pair(
+            name,
+            params.self_signed(&key).map_err(Failure::error)?.pem(),
+            &key,
+        ));
+        token = format!("quorate-{}", label(&key));
+    }
+    Ok((files, token))
+}
+
 impl Authorities {
-    pub(super) fn generate(now_secs: i64) -> Result<Authorities> {
-        Ok(Authorities {
-            clients: Authority::generate(CA, "client", now_secs)?,
-            peers: Authority::generate(PEER_CA, "peer", now_secs)?,
-        })
-    }
-
-    pub(super) fn files(&self) -> Files {
-        let pair = |own: &Authority| pair(own.name, own.pem.clone(), own.issuer.key());
-        [pair(&self.clients), pair(&self.peers)].concat()
-    }
-
-    /// Returns an `initial-cluster-token` that no other cluster has.
-    pub(super) fn token(&self) -> String {
-        format!("quorate-{}", label(self.peers.issuer.key()))
-    }
-
     /// Returns whether a certificate is from one of the CAs, or from their predecessors while those are still trusted.
     pub(super) fn has_issued(&self, certificate: &Certificate) -> bool {
         [&self.clients, &self.peers].into_iter().any(|own| {
@@ -112,8 +117,8 @@ impl Authorities {
         let days = i64::from(validity.days.max(CA_WARNING_DAYS));
         (clients.min(peers) < validity.now_secs + days * DAY_SECS).then(|| {
             format!(
-                "\nWarning: the CA expires on {}, and no certificate works after that. Before then, follow \"Replace the \
-                 CAs\" in certificate-authorities.md.\n",
+                "\nWarning: the CA expires on {}, and no certificate works after that. Before then, replace it with \
+                 `setup renew --ca`.\n",
                 time(clients.min(peers)).date()
             )
         })
@@ -124,26 +129,39 @@ impl Authorities {
         time(self.clients.expiry(validity).min(self.peers.expiry(validity)))
     }
 
-    #[seeded_bug(TrustBug::OneAuthority, &self.peers => &self.clients)]
-    #[seeded_bug(TrustBug::MemberIsUser, subject(name, false) => subject(name, true))]
     pub(super) fn member(&self, name: &str, hosts: &[String], validity: Validity) -> Result<Files> {
-        let mut hosts = hosts.to_vec();
-        for host in LOOPBACK.map(str::to_owned) {
-            if !hosts.contains(&host) {
-                hosts.push(host);
-            }
-        }
-        let (peers, both) = (&self.peers, [ServerAuth, ClientAuth]);
-        // etcd's JSON gateway and a joining replica present this one as clients, so it must not name a user.
-        let server = self
-            .clients
-            .issue(SERVER, subject(name, false), &hosts, &both, validity)?;
-        let peer = peers.issue(PEER, subject(name, true), &hosts, &both, validity)?;
-        let trusted = vec![
-            (format!("{CA}.pem"), self.clients.pem.clone()),
-            (format!("{PEER_CA}.pem"), peers.pem.clone()),
-        ];
-        Ok([trusted, server, peer].concat())
+        let trusted = vec![self.clients.trust_file(), self.peers.trust_file()];
+        Ok([
+            trusted,
+            self.server(name, hosts, validity)?,
+            self.peer(name, hosts, validity)?,
+        ]
+        .concat())
+    }
+
+    /// etcd's JSON gateway and a joining replica present this certificate as clients, so it must not name a user.
+    #[seeded_bug(TrustBug::MemberIsUser, subject(name, false) => subject(name, true))]
+    pub(super) fn server(&self, name: &str, hosts: &[String], validity: Validity) -> Result<Files> {
+        let subject = subject(name, false);
+        (self.servers).issue(
+            SERVER,
+            subject,
+            &with_loopback(hosts),
+            &[ServerAuth, ClientAuth],
+            validity,
+        )
+    }
+
+    #[seeded_bug(TrustBug::OneAuthority, &self.peers => &self.clients)]
+    pub(super) fn peer(&self, name: &str, hosts: &[String], validity: Validity) -> Result<Files> {
+        let (ca, subject) = (&self.peers, subject(name, true));
+        ca.issue(
+            PEER,
+            subject,
+            &with_loopback(hosts),
+            &[ServerAuth, ClientAuth],
+            validity,
+        )
     }
 
     #[seeded_bug(TrustBug::ClientServes, vec![ClientAuth] => vec![ClientAuth, ServerAuth])]
@@ -152,40 +170,55 @@ impl Authorities {
         let mut files = self
             .clients
             .issue(name, subject(name, is_user), &[], &purposes, validity)?;
-        files.push((format!("{CA}.pem"), self.clients.pem.clone()));
+        files.push(self.clients.trust_file());
         Ok(files)
     }
 }
 
 impl Authority {
-    fn generate(name: &'static str, port: &str, now_secs: i64) -> Result<Authority> {
-        let key = KeyPair::generate().map_err(Failure::error)?;
-        // Unique, so that clients can trust two clusters, or an old and a new CA.
-        let mut params = ca_params(&format!("{CA_PREFIX}{port} CA {}", label(&key)));
-        params.not_before = time(now_secs - LEEWAY_SECS);
-        params.not_after = time(now_secs + CA_DAYS * DAY_SECS);
-        let pem = params.self_signed(&key).map_err(Failure::error)?.pem();
-        Authority::load(name, pem, &key.serialize_pem())
-    }
-
-    pub(super) fn load(name: &'static str, pem: String, key: &str) -> Result<Authority> {
+    pub(super) fn load(name: &'static str, pem: String, key: Option<&str>) -> Result<Authority> {
         let unusable = |reason: String| Failure::error(format!("{name}.pem {reason}"));
         let first = parse(&pem).map_err(unusable)?;
         let trusted = parse_all(&pem).map_err(unusable)?;
-        let public_key = public_key(key.as_bytes());
+        let public_key = key.and_then(|key| public_key(key.as_bytes()));
         let mut all = trusted.iter().map(|ca| &ca.certificate);
         let certificate = all.find(|ca| Some(ca.public_key()) == public_key.as_ref());
         let certificate = certificate.cloned().unwrap_or(first);
-        let key = KeyPair::from_pem(key)
-            .map_err(|error| Failure::error(format!("{name}.key has no usable private key: {error}")))?;
+        let key = key.map(KeyPair::from_pem).transpose();
+        let key =
+            key.map_err(|error| Failure::error(format!("{name}.key has no usable private key: {error}")))?;
         let params = ca_params(certificate.common_name().unwrap_or_default());
         Ok(Authority {
             name,
             pem,
             trusted,
             certificate,
-            issuer: Issuer::new(params, key),
+            issuer: key.map(|key| Issuer::new(params, key)),
         })
+    }
+
+    /// Returns the same CA, with other certificates in its file.
+    pub(super) fn trusting(self, trusted: Vec<PemCertificate>) -> Authority {
+        let pem = trusted.iter().map(|ca| &*ca.pem).collect();
+        Authority { pem, trusted, ..self }
+    }
+
+    fn issuer(&self) -> Result<&Issuer<'static, KeyPair>> {
+        self.issuer.as_ref().ok_or_else(|| {
+            Failure::error(format!(
+                "{}.key is missing from the folder ca, and nothing was changed. Copy the private keys there, or replace the \
+                 CAs with `setup renew --ca` if they are lost",
+                self.name
+            ))
+        })
+    }
+
+    pub(super) fn trust_file(&self) -> (String, String) {
+        (self.file(), self.pem.clone())
+    }
+
+    pub(super) fn has_signed(&self, certificate: &Certificate) -> bool {
+        is_signed_by(certificate, &self.certificate)
     }
 
     /// Returns the name of the file with the trusted certificates.
@@ -225,7 +258,7 @@ impl Authority {
             revoked_certs: serials.iter().map(entry).collect(),
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        let list = params.signed_by(&self.issuer).map_err(Failure::error)?;
+        let list = params.signed_by(self.issuer()?).map_err(Failure::error)?;
         list.pem().map_err(Failure::error)
     }
 
@@ -248,7 +281,7 @@ impl Authority {
         // rcgen derives the serial number from the key, so each certificate needs a new one.
         let key = KeyPair::generate().map_err(Failure::error)?;
         let pem = params
-            .signed_by(&key, &self.issuer)
+            .signed_by(&key, self.issuer()?)
             .map_err(Failure::error)?
             .pem();
         // Finds a CA that has expired, has another key, or was not made by this tool.
@@ -347,6 +380,15 @@ pub(super) fn hex(bytes: &[u8]) -> String {
 pub(super) fn hosts(certificate: &Certificate) -> Vec<String> {
     let addresses = certificate.ip_addresses().iter().map(ToString::to_string);
     addresses.chain(certificate.dns_names().iter().cloned()).collect()
+}
+
+pub(super) fn is_loopback(host: &str) -> bool {
+    LOOPBACK.contains(&host)
+}
+
+fn with_loopback(hosts: &[String]) -> Vec<String> {
+    let named = hosts.iter().map(String::as_str).filter(|host| !is_loopback(host));
+    named.chain(LOOPBACK).map(str::to_owned).collect()
 }
 
 fn ca_params(common_name: &str) -> CertificateParams {

@@ -5,26 +5,33 @@ use ctl::manual::Page;
 use std::path::PathBuf;
 
 pub(super) const DEFAULT_DIR: &str = "quorate-setup";
+pub(super) const DEFAULT_DAYS: u16 = 365;
 
 #[derive(Args, Debug)]
 #[command(infer_subcommands = true)]
 pub(crate) struct Setup {
-    /// Directory that holds the cluster's certificates and configuration files
+    /// Directory that holds the cluster's description and certificates
     #[arg(long, global = true, default_value = DEFAULT_DIR, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub dir: PathBuf,
     #[command(subcommand)]
     pub command: Command,
 }
 
+impl Setup {
+    pub(crate) fn has_summary(&self) -> bool {
+        matches!(self.command, Command::Apply(_))
+    }
+}
+
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
-    /// Create the certificates and configuration files for a new cluster
+    /// Create the description and the certificates of a new cluster
     Cluster(Cluster),
+    /// Bring the cluster and its machines to the state in cluster.yaml, over SSH
+    Apply(Apply),
     /// Print a shell script that installs a member, or an application's proxy, on its machine
     Installer(Installer),
-    /// Create the files for a member that joins the cluster later
-    Member(Member),
-    /// Issue a certificate for an application or a person, and prepare its proxy
+    /// Issue a certificate for a user whom you manage yourself, and prepare its proxy
     Client(Client),
     /// Issue new certificates before the old ones expire, or after one has leaked
     Renew(Renew),
@@ -33,14 +40,14 @@ pub(crate) enum Command {
 #[derive(Args, Debug)]
 pub(crate) struct Lifetime {
     /// Number of days for which the certificates are valid
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "DAYS", default_value_t = DEFAULT_DAYS, value_parser = value_parser!(u16).range(1..))]
     pub days: u16,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct Cluster {
     pub args: Vec<String>,
-    /// Also issue a certificate for this application. Repeat the flag for several
+    /// Also describe this application, with access to the keys under NAME/. Repeat the flag for several
     #[arg(long = "client", value_name = "NAME", value_delimiter = ',')]
     pub clients: Vec<String>,
     #[command(flatten)]
@@ -53,16 +60,16 @@ pub(crate) struct Installer {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct Member {
-    pub args: Vec<String>,
-    /// Replace the files of an existing member whose machine is lost
+pub(crate) struct Apply {
+    /// Only show the state of the cluster, and what would change
     #[arg(long)]
-    pub replace: bool,
-    /// Prepare a read replica, which does not vote
+    pub dry_run: bool,
+    /// Don't ask before removing a member or a user. The replacement of the CAs still asks whether the clients are ready
+    #[arg(long, short)]
+    pub yes: bool,
+    /// Replace the files that were changed by hand on the machines. Each machine keeps a copy
     #[arg(long)]
-    pub replica: bool,
-    #[command(flatten)]
-    pub lifetime: Lifetime,
+    pub overwrite: bool,
 }
 
 #[derive(Args, Debug)]
@@ -81,6 +88,9 @@ pub(crate) struct Renew {
     /// Also revoke all earlier certificates of the named members and clients
     #[arg(long)]
     pub revoke: bool,
+    /// Replace both CAs, and with them all certificates
+    #[arg(long, conflicts_with_all = ["revoke", "days"])]
+    pub ca: bool,
     #[command(flatten)]
     pub lifetime: Lifetime,
 }
@@ -100,11 +110,25 @@ pub(crate) const PAGES: &[Page] = &[
         )],
     },
     Page {
+        path: "setup apply",
+        args: &[],
+        examples: &[
+            (
+                "Start a new cluster, or carry out a change of cluster.yaml",
+                "quorateutl setup apply",
+            ),
+            (
+                "Show versions, certificates and files that were changed by hand, for a script",
+                "quorateutl setup apply --dry-run -w json",
+            ),
+        ],
+    },
+    Page {
         path: "setup installer",
         args: &[("NAME", "Name of the member or the application")],
         examples: &[
             (
-                "Install a member's files, or its renewed certificates",
+                "Install a member's files without `setup apply`",
                 "quorateutl setup installer node1 | ssh root@10.0.0.1 sh",
             ),
             (
@@ -114,29 +138,11 @@ pub(crate) const PAGES: &[Page] = &[
         ],
     },
     Page {
-        path: "setup member",
-        args: &[MACHINES],
-        examples: &[
-            (
-                "Prepare a fourth member",
-                "quorateutl setup member node4=10.0.0.4",
-            ),
-            (
-                "Prepare a read replica",
-                "quorateutl setup member b1=10.1.0.1 --replica",
-            ),
-            (
-                "Prepare a new machine for a lost member",
-                "quorateutl setup member node3=10.0.0.9 --replace",
-            ),
-        ],
-    },
-    Page {
         path: "setup client",
         args: &[("NAME", "Name of the user that the certificate identifies")],
         examples: &[(
-            "Give an application access to its own keys",
-            "quorateutl setup client billing\nquoratectl user add billing --no-password --prefix=billing/",
+            "Let a person read the keys of the shop",
+            "quorateutl setup client alice\nquoratectl user add alice --no-password --read-prefix=shop/",
         )],
     },
     Page {
@@ -150,6 +156,10 @@ pub(crate) const PAGES: &[Page] = &[
             (
                 "Replace a certificate that has leaked. This prints the next steps",
                 "quorateutl setup renew shop --revoke",
+            ),
+            (
+                "Replace the CAs without an outage",
+                "quorateutl setup renew --ca\nquorateutl setup apply",
             ),
         ],
     },

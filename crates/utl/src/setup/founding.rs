@@ -5,6 +5,8 @@
 //! The setup therefore counts the scripts that it has handed out. Once those could have started a majority, the cluster may
 //! exist, and no member gets the permission a second time. The members that have never had it are too few to create another.
 //!
+//! `setup apply` sees the results, so it first gives the permission to all machines, and then deletes it before it starts any.
+//!
 //! The permission also expires, because copies of the setup and saved scripts keep it. Without its file, as in a setup from
 //! version 0.5, there is none.
 
@@ -66,6 +68,12 @@ impl Permit {
         }
         permit.holders.insert(member.to_owned());
         Some(permit)
+    }
+
+    /// Returns the permit in a file, if no installer has had it and it has not expired.
+    pub(super) fn unused(text: &str, now_secs: i64) -> Option<Permit> {
+        let permit = Permit::new(text.trim().parse().ok()?);
+        (now_secs < permit.expiry_secs()).then_some(permit)
     }
 
     pub(super) fn expiry_secs(&self) -> i64 {

@@ -1,18 +1,21 @@
 //! Packs the folder of a member or an application into a shell script. It reaches the machine through a pipe, so no key is left in a temporary
 //! file or appears in a list of processes.
 
-use super::authority::{self, CA, PEER, PEER_CA, SERVER};
+use super::authority::{self, CA, Files, PEER, PEER_CA, SERVER};
 use super::cli::DEFAULT_DIR;
-use super::folder::{CLIENTS, Folder, MEMBERS, RECORDS};
+use super::description::{Description, Member};
+use super::folder::{CLIENTS, Folder, MEMBERS, RECORDS, SECRETS};
 use super::founding::{PERMIT, Permit};
+use super::names::{self, ROOT};
 use super::revocations::{LIST, Revocations};
-use super::texts::{self, host};
-use super::{ROOT, proxy, records};
+use super::settings::{self, CONFIG};
+use super::{prepare, proxy, records};
 use crate::member::quote;
 use crate::{Result, cli};
 use ctl::{Failure, write_out};
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 use rustix::io::{Errno, ioctl_fionread};
+use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::Path;
 use std::time::Duration;
@@ -39,8 +42,8 @@ impl Script {
         if let Some(permit) = self.unused_permit
             && (written.is_err() || is_left_unread(self.text.len() as u64))
         {
-            self.folder
-                .write("", RECORDS, &vec![(PERMIT.to_owned(), permit)])?;
+            self.folder.write("", RECORDS, &vec![(PERMIT.to_owned(), permit)]);
+            self.folder.save()?;
         }
         written
     }
@@ -92,55 +95,119 @@ pub(super) fn protect_output() -> Result {
     Ok(())
 }
 
-/// Returns the line that installs a member or an application, for the list of next steps.
-pub(super) fn command(dir: &Path, name: &str, host: &str) -> String {
+/// Returns a command of `setup` for this folder, as the operator would type it.
+pub(super) fn command(dir: &Path, words: &str) -> String {
     let mut flag = String::new();
     if dir != Path::new(DEFAULT_DIR) {
         flag = format!(" --dir {}", quote(&dir.to_string_lossy()));
     }
-    format!(
-        "  {} setup installer {name}{flag} | ssh root@{host} sh\n",
-        cli::program_name()
-    )
+    format!("{} setup {words}{flag}", cli::program_name())
 }
 
-pub(super) fn script(folder: Folder, args: &[String], now_secs: i64) -> Result<Script> {
-    let (members, mut applications) = (folder.names(MEMBERS)?, folder.names(CLIENTS)?);
+pub(super) fn script(
+    folder: Folder,
+    description: &Description,
+    args: &[String],
+    now_secs: i64,
+) -> Result<Script> {
+    let members = Vec::from_iter(
+        description
+            .members
+            .iter()
+            .map(|member| member.machine.name.clone()),
+    );
+    let mut applications = folder.names(CLIENTS)?;
     applications.retain(|name| name != ROOT && !members.contains(name));
-    match args {
-        [name] if members.contains(name) => member_script(folder, name, now_secs),
+    let script = match args {
+        [name] if let Some(member) = description.member(name) => {
+            member_script(folder, description, member, now_secs)
+        }
         [name] if applications.contains(name) => application_script(folder, name, now_secs),
         _ => Err(Failure::arguments(format!(
             "name one of the members or applications: {}",
             [members, applications].concat().join(", ")
         ))),
-    }
+    }?;
+    script.folder.save()?;
+    Ok(script)
 }
 
 /// Returns a script, which makes these calls of the functions in `body`.
-fn assemble(body: &str, calls: &str) -> String {
+pub(super) fn assemble(body: &str, calls: &str) -> String {
     let common = include_str!("installer_common.sh");
     format!("{body}\n{common}\n# One block, so that a script that was cut off does nothing.\n{{\n{calls}}}\n")
 }
 
-/// Checks the certificates of a folder, and returns the calls that stage its files.
-fn stage(folder: &Folder, group: &str, name: &str, pairs: &[&str], now_secs: i64) -> Result<String> {
-    let revocations = Revocations::load(folder)?;
-    for pair in pairs {
-        check_pair(folder, group, name, pair, &revocations, now_secs)?;
-    }
+/// Returns the files of a folder, with the current revocation list.
+fn files(folder: &Folder, group: &str, name: &str) -> Result<Files> {
     let mut files = folder.contents(group, name)?;
-    if let Some(list) = revocations.newest_copy(name)? {
+    if let Some(list) = Revocations::load(folder)?.newest_copy(name)? {
         files.retain(|(file, _)| file != LIST);
         files.push((LIST.to_owned(), list.clone()));
     }
+    Ok(files)
+}
+
+/// Returns what a member's machine should have in `/etc/quorate`.
+pub(super) fn member_files(folder: &Folder, description: &Description, member: &Member) -> Result<Files> {
+    let mut all = BTreeMap::from_iter(folder.contents("", SECRETS)?);
+    all.extend(files(folder, MEMBERS, &member.machine.name)?);
+    all.insert(CONFIG.to_owned(), description.config(member)?);
+    if let Some(name) = all.keys().find(|name| names::check([name.as_str()]).is_err()) {
+        return Err(Failure::error(format!(
+            "cannot install the file {name:?}; use only ASCII letters, digits and . _ - in its name"
+        )));
+    }
+    Ok(all.into_iter().collect())
+}
+
+/// Returns the calls that stage these files.
+pub(super) fn stage(files: &Files) -> String {
     let call = |(file, text): &(String, String)| format!("stage {} {}\n", quote(file), quote(text));
-    Ok(files.iter().map(call).collect())
+    files.iter().map(call).collect()
+}
+
+/// Returns the calls with which each script for a member begins. The machine may create the cluster until the deadline.
+pub(super) fn begin(
+    folder: &Folder,
+    description: &Description,
+    member: &Member,
+    deadline_secs: i64,
+) -> Result<String> {
+    let name = &member.machine.name;
+    let others = description.members.iter().map(|other| &other.machine);
+    let others = others.filter(|other| other.name != *name);
+    let others = others.map(|other| quote(&format!("{}={}", other.name, other.address())));
+    Ok(format!(
+        "{}MAY_CREATE_UNTIL={deadline_secs}\nALLOW={}\nPEER_URL={}\nCA_PREFIX={}\nKNOWN_CAS={}\nbegin {} {} {} {}\n",
+        directories(member),
+        quote(&allow_command(folder)),
+        quote(&member.peer_url),
+        quote(authority::CA_PREFIX),
+        quote(&known_authorities(folder, name)?),
+        quote(name),
+        quote(&member.token),
+        quote(member.machine.address()),
+        Vec::from_iter(others).join(" "),
+    ))
+}
+
+/// Returns the assignments that tell a script where the settings put the member's data.
+pub(super) fn directories(member: &Member) -> String {
+    let [data, wal] =
+        ["data-dir", "wal-dir"].map(|key| quote(&settings::text(&member.settings, key).unwrap_or_default()));
+    format!("DATA_DIR={data}\nWAL_DIR={wal}\n")
+}
+
+/// Returns the command that renews the permission to create the cluster.
+pub(super) fn allow_command(folder: &Folder) -> String {
+    let path = folder.dir().join(RECORDS).join(PERMIT);
+    format!("date +%s >{}", quote(&path.to_string_lossy()))
 }
 
 fn application_script(folder: Folder, name: &str, now_secs: i64) -> Result<Script> {
     let path = folder.path(CLIENTS, name);
-    if !path.join(proxy::SCRIPT).exists() {
+    if !folder.has(CLIENTS, name, proxy::SCRIPT) {
         return Err(Failure::error(format!(
             "{} has no proxy; run `setup renew {name}` to add one",
             path.display()
@@ -154,13 +221,14 @@ fn application_script(folder: Folder, name: &str, now_secs: i64) -> Result<Scrip
             proxy::SCRIPT
         )));
     }
+    check_pairs(&folder, CLIENTS, name, &[name, &proxy::stem(name)], now_secs)?;
     let mut known = folder.certificates(&path.join(format!("{CA}.pem")))?;
     known.extend(folder.certificates(&folder.dir().join(RECORDS).join(records::AUTHORITIES))?);
     let calls = format!(
         "KNOWN_CAS={}\nbegin {}\n{}finish {}\n",
         quote(&String::from_iter(known.into_iter().map(|ca| ca.pem))),
         quote(name),
-        stage(&folder, CLIENTS, name, &[name, &proxy::stem(name)], now_secs)?,
+        stage(&files(&folder, CLIENTS, name)?),
         quote(&proxy::address(&folder, name)?.to_string()),
     );
     Ok(Script {
@@ -170,41 +238,44 @@ fn application_script(folder: Folder, name: &str, now_secs: i64) -> Result<Scrip
     })
 }
 
-fn member_script(folder: Folder, name: &str, now_secs: i64) -> Result<Script> {
-    let files = stage(&folder, MEMBERS, name, &[SERVER, PEER], now_secs)?;
-    let peers = folder.peers()?;
-    let others = peers.iter().filter(|(other, _)| *other != name);
-    let others = others.map(|(other, url)| quote(&format!("{other}={}", host(url))));
-    let calls = format!(
-        "CA_PREFIX={}\nKNOWN_CAS={}\nbegin {} {} {} {}\n{files}",
-        quote(authority::CA_PREFIX),
-        quote(&known_authorities(&folder, name)?),
-        quote(name),
-        quote(&folder.setting(name, "initial-cluster-token")?),
-        quote(host(&peers[name])),
-        Vec::from_iter(others).join(" "),
-    );
-
-    let path = folder.dir().join(RECORDS).join(PERMIT);
-    let before = folder.read_optional(&path)?.unwrap_or_default();
-    let before = String::from_utf8_lossy(&before).into_owned();
-    let mut founders = folder.configs()?;
-    founders.retain(|_, config| !texts::joins(config));
-    let permit =
-        Permit::grant(&before, name, founders.len(), now_secs).filter(|_| founders.contains_key(name));
+fn member_script(
+    folder: Folder,
+    description: &Description,
+    member: &Member,
+    now_secs: i64,
+) -> Result<Script> {
+    let name = &member.machine.name;
+    check_pairs(&folder, MEMBERS, name, &[SERVER, PEER], now_secs)?;
+    let files = stage(&member_files(&folder, description, member)?);
+    let mut founders = Vec::new();
+    for other in description.members.iter().map(|other| &other.machine.name) {
+        if settings::is_founder(&folder.read(MEMBERS, other, CONFIG)?) {
+            founders.push(other);
+        }
+    }
+    let before = prepare::permit(&folder)?;
+    // `apply` has used up the permission, and the operator has renewed it.
+    if founders.is_empty() && !before.is_empty() {
+        let voters = description.members.iter().filter(|other| !other.is_replica);
+        founders.extend(voters.map(|voter| &voter.machine.name));
+    }
+    let is_founder = founders.contains(&name);
+    let permit = Permit::grant(&before, name, founders.len(), now_secs).filter(|_| is_founder);
     let after = permit.as_ref().map(Permit::text).filter(|after| *after != before);
     if let Some(after) = &after {
-        folder.write("", RECORDS, &vec![(PERMIT.to_owned(), after.clone())])?;
+        folder.write("", RECORDS, &vec![(PERMIT.to_owned(), after.clone())]);
     }
-    // A setup from version 0.5 has no records.
-    let [records, path] = [&folder.dir().join(RECORDS), &path].map(|path| quote(&path.to_string_lossy()));
-    let calls = format!(
-        "MAY_CREATE_UNTIL={}\nALLOW={}\n{calls}finish\n",
+    let begin = begin(
+        &folder,
+        description,
+        member,
         permit.map_or(0, |permit| permit.expiry_secs()),
-        quote(&format!("mkdir -p {records} && date +%s >{path}")),
-    );
+    )?;
     Ok(Script {
-        text: assemble(include_str!("installer.sh"), &calls),
+        text: assemble(
+            include_str!("installer.sh"),
+            &format!("{begin}{files}finish {is_founder}\n"),
+        ),
         folder,
         unused_permit: after.map(|_| before),
     })
@@ -226,26 +297,23 @@ fn known_authorities(folder: &Folder, name: &str) -> Result<String> {
 }
 
 /// A running program would keep its old certificate, and fail only at its next start.
-fn check_pair(
-    folder: &Folder,
-    group: &str,
-    name: &str,
-    pair: &str,
-    revocations: &Revocations,
-    now_secs: i64,
-) -> Result {
-    let certificate = folder.certificate(group, name, pair)?;
-    let key = authority::public_key(folder.read(group, name, &format!("{pair}.key"))?.as_bytes());
-    let fault = if key.as_ref() != Some(certificate.public_key()) {
-        "does not match its key"
-    } else if certificate.not_after().0 <= now_secs {
-        "has expired"
-    } else if revocations.has(&certificate) {
-        "is revoked"
-    } else {
-        return Ok(());
-    };
-    Err(Failure::error(format!(
-        "{pair}.pem of {name} {fault}; run `setup renew {name}`, or replace it if it is from your own CA"
-    )))
+pub(super) fn check_pairs(folder: &Folder, group: &str, name: &str, pairs: &[&str], now_secs: i64) -> Result {
+    let revocations = Revocations::load(folder)?;
+    for pair in pairs {
+        let certificate = folder.certificate(group, name, pair)?;
+        let key = authority::public_key(folder.read(group, name, &format!("{pair}.key"))?.as_bytes());
+        let fault = if key.as_ref() != Some(certificate.public_key()) {
+            "does not match its key"
+        } else if certificate.not_after().0 <= now_secs {
+            "has expired"
+        } else if revocations.has(&certificate) {
+            "is revoked"
+        } else {
+            continue;
+        };
+        return Err(Failure::error(format!(
+            "{pair}.pem of {name} {fault}; run `setup renew {name}`, or replace it if it is from your own CA"
+        )));
+    }
+    Ok(())
 }

@@ -3,7 +3,7 @@
 # Don't keep a copy for later: on reinstalled machines, it could create the cluster again.
 #
 # Without data on the machine, it installs all files, and starts the member unless it has to be added first.
-# If the member has data, it keeps the configuration file, the key of the backup, and certificates from another CA.
+# If the member has data, it keeps the files that were changed by hand, and never restarts the member.
 set -eu
 
 ETC=/etc/quorate
@@ -14,14 +14,29 @@ LOGS=/var/log/quorate
 # The workstation gives a member the permission to create the cluster only once. It stays here until the member is started, so
 # that a failed installation can be repeated.
 TICKET=$ETC/.new-cluster
+# The checksum and the name of each file as it was installed. A file that differs was changed by hand.
+MANIFEST=$ETC/.installed
+# The ID of the process that was running when its settings were replaced.
+OUTDATED=$ETC/.outdated
 
 # has_setting KEY VALUE [FILE]: succeeds if a configuration has it, by default the installed one.
 has_setting() { sed -e 's/#.*//' -e "s/[\"' \r]//g" "${3:-$CONFIG}" 2>/dev/null | grep -qxF "$1:$2"; }
 
 # installed KEY: prints the value of a setting.
-installed() { sed -n "s/^$1: *[\"']\{0,1\}\([^\"' #]*\).*/\1/p" "$CONFIG" 2>/dev/null || true; }
+installed() { sed -n "s/\r//; s/^$1: *[\"']\{0,1\}\([^\"' #]*\).*/\1/p" "$CONFIG" 2>/dev/null || true; }
 
-has_log() { [ -n "$(find "$(installed data-dir | grep . || echo $DATA)/member" -name '*.wal' -o -name db 2>/dev/null)" ]; }
+# has_log_in DATA_DIR WAL_DIR
+has_log_in() { [ -n "$(find "$1/member" "$2" -name '*.wal' -o -name db 2>/dev/null)" ]; }
+
+data_dir() { installed data-dir | grep . || echo $DATA; }
+
+has_installed_log() { has_log_in "$(data_dir)" "$(installed wal-dir)"; }
+
+# The operator may have moved the data to the directories of the new settings.
+has_log() { has_installed_log || has_log_in "$DATA_DIR" "$WAL_DIR"; }
+
+# The member must not inherit the lock.
+systemctl() { command systemctl "$@" 9<&-; }
 
 # is_here HOST: succeeds if it has an address of this machine.
 is_here() {
@@ -40,11 +55,18 @@ keep_ticket() { printf '%s\n' "$1" "$TOKEN $NAME" >"$TICKET"; }
 
 may_create() { [ "$(sed 1d "$TICKET" 2>/dev/null)" = "$TOKEN $NAME" ] && [ "$(date +%s)" -lt "$(sed 1q "$TICKET")" ]; }
 
+# Waits for an earlier script, which continues if its connection is lost.
+lock() {
+    [ "$(id -u)" = 0 ] || fail "run this script as root, for example with: ssh USER@ADDRESS sudo sh"
+    exec 9</etc
+    flock -w 120 9 || fail "another installer is running on this machine"
+}
+
 # begin NAME TOKEN HOST OTHER=HOST …
 begin() {
     NAME=$1
     TOKEN=$2
-    [ "$(id -u)" = 0 ] || fail "run this script as root, for example with: ssh USER@ADDRESS sudo sh"
+    lock
     IS_INSTALLED=false
     if has_setting name "$NAME" && has_setting initial-cluster-token "$TOKEN"; then IS_INSTALLED=true; fi
     # Behind NAT, a machine has none of the addresses, so only another member's is a proof.
@@ -55,21 +77,23 @@ begin() {
         done
     fi
     [ -d "$ETC" ] || install -d -m 755 "$ETC"
-    if has_log && $IS_INSTALLED; then
-        rm -f "$TICKET"
-    elif [ "$MAY_CREATE_UNTIL" != 0 ]; then
-        keep_ticket "$MAY_CREATE_UNTIL"
-    fi
+    if [ "$MAY_CREATE_UNTIL" != 0 ] && ! { has_log && $IS_INSTALLED; }; then keep_ticket "$MAY_CREATE_UNTIL"; fi
     { command -v quorate && getent group quorate; } >/dev/null || fail "install the quorate package on this machine first"
+    rm -rf "$ETC"/.unfinished-*
+    STAGED=$(mktemp -d "$ETC/.unfinished-XXXXXX")
+    chgrp quorate "$STAGED"
+    chmod 750 "$STAGED"
+    trap 'rm -rf "$STAGED"' EXIT
+    trap 'exit 1' HUP INT PIPE TERM
+}
+
+refuse_other_data() {
     if has_log && ! $IS_INSTALLED; then
         fail "this machine has the data of another member or cluster, under the name $(installed name), and nothing was" \
             "changed. If it is the right machine for $NAME, run these commands on it, and try again:
   systemctl stop quorate
   quorateutl member set-aside --config-file $CONFIG"
     fi
-    STAGED=$(mktemp -d "$ETC/.unfinished-XXXXXX")
-    trap 'rm -rf "$STAGED"' EXIT
-    trap 'exit 1' HUP INT PIPE TERM
 }
 
 # stage FILE TEXT
@@ -93,15 +117,18 @@ is_own_list() {
     [ -s "$1" ] && ! { grep -q '^Written by .quorateutl setup' "$1" && [ "$(grep -c -e '-----BEGIN' "$1")" -le 2 ]; }
 }
 
-keep_revocations() {
+keep_own_list() {
     if is_own_list "$LIST" && [ -e "$STAGED/revocations.crl" ] && ! is_own_list "$STAGED/revocations.crl"; then
         advice="To use the setup's list instead, overwrite the file with the one in the member's folder, and try again."
         [ -z "$(revoked "$STAGED/revocations.crl")" ] ||
             fail "$LIST is your own list, and the setup's would take back its revocations. Nothing was changed. $advice"
         rm "$STAGED/revocations.crl"
         echo "Warning: $LIST is your own list, and was kept. $advice"
-        return
     fi
+}
+
+keep_revocations() {
+    [ -e "$STAGED/revocations.crl" ] || return 0
     for serial in $(revoked "$LIST"); do
         revoked "$STAGED/revocations.crl" | grep -qx "$serial" ||
             fail "your setup is out of date: it would take back the revocation of the certificate $serial. Nothing was" \
@@ -132,7 +159,22 @@ is_from_other_ca() {
 # is_changed FILE: succeeds if the machine has another version than the staged one.
 is_changed() { [ -f "$ETC/$1" ] && [ -f "$STAGED/$1" ] && [ "$(tr -d '\r' <"$ETC/$1")" != "$(cat "$STAGED/$1")" ]; }
 
-# Leaves out what would lock out clients or make backups unreadable. A refusal would hold up a revocation.
+# entry PATH: prints the line of a file for the manifest.
+entry() { echo "$(sha256sum <"$1" | cut -d ' ' -f 1) ${1##*/}"; }
+
+# origin FILE: prints "installed", "edited", or "unknown" if the manifest doesn't list the file.
+origin() {
+    if grep -qsxF "$(entry "$ETC/$1")" "$MANIFEST"; then
+        echo installed
+    elif cut -d ' ' -f 2- "$MANIFEST" 2>/dev/null | grep -qxF "$1"; then
+        echo edited
+    else
+        echo unknown
+    fi
+}
+
+# Leaves out what the operator has changed, or what would lock out clients or make backups unreadable. A refusal would hold up
+# a revocation.
 keep_own_files() {
     for pair in server peer; do
         if is_from_other_ca "$ETC/$pair.pem" && ! is_from_other_ca "$STAGED/$pair.pem"; then
@@ -141,28 +183,36 @@ keep_own_files() {
                 "yourself. To use the setup's certificate instead, move both files away and repeat the installer."
         fi
     done
-    for file in $(sed -n "s|^[^#]*encryption-key-file:[ \"']*$ETC/\([^\"' #}\r]*\).*|\1|p" "$CONFIG") backup.key; do
-        if is_changed "$file"; then
-            rm "$STAGED/$file"
-            echo "Warning: $ETC/$file differs from the one in your setup, and was kept. Copy it into the member's folder." \
-                "If the setup has the right key, rename the machine's and repeat the installer."
-        fi
+    keys=$(sed -n "s|^[^#]*encryption-key-file:[ \"']*$ETC/\([^\"' #}\r]*\).*|\1|p" "$CONFIG")
+    for path in "$STAGED"/*; do
+        file=${path##*/}
+        is_changed "$file" || continue
+        case $(origin "$file"):$file in
+        installed:* | *:revocations.crl | *:server.pem | *:server.key | *:peer.pem | *:peer.key) continue ;;
+        unknown:*) printf '%s\n' quorate.yaml backup.key "$keys" | grep -qxF "$file" || continue ;;
+        esac
+        rm "$path"
+        echo "Warning: $ETC/$file differs from the one in your setup, and was kept. To replace it, use" \
+            "\"quorateutl setup apply\", or move it away and repeat the installer."
     done
 }
 
-# Copies the files that are about to be replaced, because the operator may have changed them on the machine.
+# Copies the files that are about to be replaced, unless the setup can make them again. A backup may need the old key.
 keep_previous() {
     for path in "$STAGED"/*; do
         file=${path##*/}
         is_changed "$file" || continue
-        if [ "$ETC/$file" = "$LIST" ] && ! is_own_list "$LIST"; then continue; fi
+        case $(origin "$file"):$file in
+        installed:quorate.yaml | installed:*.crl) continue ;;
+        unknown:revocations.crl) is_own_list "$LIST" || continue ;;
+        esac
         copy=$ETC/$file.previous
-        case $file in
-        ca.pem | peer-ca.pem | server.pem | server.key | peer.pem | peer.key) ;;
+        case $(origin "$file"):$file in
+        [iu]*:ca.pem | [iu]*:peer-ca.pem | [iu]*:server.pem | [iu]*:server.key | [iu]*:peer.pem | [iu]*:peer.key) ;;
         *)
             number=1
             while [ -e "$copy" ]; do copy=$ETC/$file.previous.$((number += 1)); done
-            echo "Replacing $ETC/$file. The machine's version is in $copy."
+            if $IS_INSTALLED; then echo "Replacing $ETC/$file. The machine's version is in $copy."; fi
             ;;
         esac
         cp -p "$ETC/$file" "$copy"
@@ -173,25 +223,6 @@ keep_previous() {
 # uses_list FILE: succeeds if both ports of a configuration have the setup's list, and no other.
 uses_list() {
     [ "$(grep -ciE '^[^#]*crl-?file' "$1")" = 2 ] && [ "$(grep -c "^[^#]*crl-file:[ \"']*$LIST" "$1")" = 2 ]
-}
-
-# A configuration from version 0.5 has no list.
-configure_list() {
-    cp -p "$CONFIG" "$STAGED/edited"
-    awk -v list="$LIST" '
-        /^ +crl-file:/ && index($0, list) { next }
-        is_first && /^ +[a-z]/ { match($0, /^ +/); print substr($0, 1, RLENGTH) "crl-file: " list; is_first = 0 }
-        /^(client|peer)-transport-security:/ { is_first = 1 }
-        { print }' "$CONFIG" >"$STAGED/edited"
-    if ! uses_list "$STAGED/edited" || ! quorate check --config-file "$STAGED/edited" >/dev/null 2>&1; then
-        fail "the files of $NAME were installed, but it still accepts revoked certificates. In $CONFIG, set" \
-            "\"crl-file: $LIST\" under client-transport-security and peer-transport-security, and restart it."
-    fi
-    cp -p "$CONFIG" "$CONFIG.previous"
-    sync "$STAGED/edited"
-    mv -f "$STAGED/edited" "$CONFIG"
-    sync "$ETC"
-    echo "Added crl-file to $CONFIG."
 }
 
 # Reports on the running process, which may be older than its configuration or its package.
@@ -207,45 +238,101 @@ report_revocations() {
     fi
 }
 
+# Fails unless the member could start with the staged files in place of the installed ones.
+check_staged() {
+    # A copy of the data in the new place would be out of date.
+    if [ -e "$STAGED/quorate.yaml" ] && $IS_INSTALLED && has_installed_log && [ "$(realpath -m "$DATA_DIR")" != "$(realpath -m "$(data_dir)")" ]; then
+        fail "$NAME has its data in $(data_dir), not in $DATA_DIR. Correct data-dir, or stop the member and move its data first."
+    fi
+    draft=$STAGED/.draft.yaml
+    if [ -e "$STAGED/quorate.yaml" ]; then cp -p "$STAGED/quorate.yaml" "$draft"; else cp -p "$CONFIG" "$draft"; fi
+    for path in "$STAGED"/*; do
+        [ ! -e "$path" ] || sed -i -E "s#$ETC/(${path##*/})([\"', ]|\$)#$STAGED/\1\2#g" "$draft"
+    done
+    report=$(chroot --userspec quorate:quorate / quorate check --config-file "$draft" 2>&1) ||
+        fail "$NAME cannot start with these settings. Correct them on the workstation, and try again:
+$(echo "$report" | sed "/^ok /d; /^note /d; /^The check failed/d; s|$draft|$CONFIG|g; s|$STAGED|$ETC|g")"
+}
+
+# The unit creates it only at the start, and that of version 0.5 not at all.
+create_logs() { [ -d "$LOGS" ] || install -d -m 750 -o quorate -g quorate "$LOGS"; }
+
+# effective FILE: prints the settings that a member with data reads.
+effective() { grep -vE '^(#|initial-cluster(-state)?:|replica:)' "$1"; }
+
+# Succeeds if a staged file is one that the member reads only at its start.
+needs_restart() {
+    for path in "$STAGED"/*; do
+        case ${path##*/} in
+        server.pem | server.key | peer.pem | peer.key | ca.pem | peer-ca.pem | *.crl) ;;
+        quorate.yaml) [ "$(effective "$path")" = "$(effective "$CONFIG")" ] || return 0 ;;
+        *) cmp -s "$path" "$ETC/${path##*/}" || return 0 ;;
+        esac
+    done
+    return 1
+}
+
+mark_outdated() { main_pid >"$OUTDATED"; }
+
+is_outdated() { pid=$(main_pid) && [ "$pid" != 0 ] && [ "$pid" = "$(cat "$OUTDATED" 2>/dev/null)" ]; }
+
 renew() {
-    rm "$STAGED/quorate.yaml"
     keep_own_files
+    if needs_restart; then
+        check_staged
+        mark_outdated
+    fi
     install_files
     forbid_new_cluster "$CONFIG"
-    if [ -z "$(revoked "$LIST")" ] || uses_list "$CONFIG"; then
-        echo "Installed the certificates of $NAME. It uses them without a restart. $CONFIG was kept."
+    [ -z "$(revoked "$LIST")" ] || uses_list "$CONFIG" ||
+        fail "the files of $NAME were installed, but it still accepts revoked certificates. Run \"quorateutl setup apply\", or" \
+            "set \"crl-file: $LIST\" under client-transport-security and peer-transport-security in $CONFIG and restart it."
+    if is_outdated; then
+        echo "Installed the files of $NAME. For its new settings, run this on one machine at a time: systemctl restart quorate"
     else
-        echo "Installed the certificates of $NAME."
-        configure_list
+        echo "Installed the files of $NAME. It needs no restart."
     fi
     [ -z "$(revoked "$LIST")" ] || report_revocations
-    if has_setting output stdout; then
-        echo "Warning: the journal drops audit records under load. In $CONFIG, set the audit output to" \
-            "$LOGS/audit.log, and restart the member."
+}
+
+load_credentials() {
+    unit=/etc/systemd/system/quorate.service.d
+    if [ -e "$STAGED/credentials.env" ]; then
+        install -d -m 755 "$unit"
+        printf '[Service]\nEnvironmentFile=-%s\n' "$ETC/credentials.env" >"$unit/quorateutl-setup.conf"
+        systemctl daemon-reload
     fi
 }
 
 install_files() {
+    set -- "$STAGED"/*
+    [ -e "$1" ] || return 0
+    load_credentials
     keep_previous
-    sync "$STAGED"/*
-    mv -f "$STAGED"/* "$ETC"
+    # Until all files are in place, the manifest lists both versions.
+    for path; do entry "$path"; done >"$STAGED/.entries"
+    cat "$STAGED/.entries" >>"$MANIFEST"
+    sync "$@" "$MANIFEST"
+    mv -f "$@" "$ETC"
     sync "$ETC"
-    # The unit of version 0.5 does not create it.
-    [ -d "$LOGS" ] || install -d -m 750 -o quorate -g quorate "$LOGS"
+    awk '{ newest[substr($0, 66)] = $0 } END { for (file in newest) print newest[file] }' "$MANIFEST" >"$STAGED/.entries"
+    sync "$STAGED/.entries"
+    mv -f "$STAGED/.entries" "$MANIFEST"
 }
 
-install_config() {
-    [ ! -e "$CONFIG" ] || cp -p "$CONFIG" "$CONFIG.previous"
-    sync "$DRAFT"
-    mv -f "$DRAFT" "$CONFIG"
-    sync "$ETC"
-    [ -z "$(revoked "$LIST")" ] || uses_list "$CONFIG" || configure_list
+# Installs all files on a machine without data.
+install_member() {
+    # Without data, it can only be waiting for a cluster.
+    systemctl stop quorate
+    create_logs
+    check_staged
+    install_files
     systemctl enable --quiet quorate
 }
 
 explain_no_data() {
     echo "$NAME has no data and has not joined a cluster. It will not create one, because its cluster may exist already."
-    echo "If it has lost its data, follow \"Replace one member\" in membership.md, or emergency.md if most members have."
+    echo "If it has lost its data, run \"quorateutl setup apply\", or follow emergency.md if most members have."
     echo "If it has never run, it can join once the other members are running."
     echo "Only if the whole cluster has never run, run this on the workstation, and repeat the installers:"
     echo "  $ALLOW"
@@ -279,66 +366,62 @@ waits_for_others() {
 
 start_new_cluster() {
     deadline=$(sed 1q "$TICKET")
+    entry "$CONFIG" >"$STAGED/.joining"
+    trap 'forbid_new_cluster "$CONFIG"; cat "$STAGED/.joining" >>"$MANIFEST"; rm -rf "$STAGED"' EXIT
     rm "$TICKET"
-    trap 'rm -rf "$STAGED"; forbid_new_cluster "$CONFIG"' EXIT
-    install_config
+    sed -i '/^initial-cluster-state:/s/existing/new/' "$CONFIG"
+    entry "$CONFIG" >>"$MANIFEST"
     systemctl restart --no-block quorate
-    if waits_for_others; then
-        echo "Installed and started $NAME. It waits for all other members, so don't restart it before they are installed."
-        return
-    fi
+    if waits_for_others; then return; fi
     if ! await_log 60; then
         # A member that is still running may yet create the cluster.
         if [ "$(main_pid)" = 0 ] && systemctl stop quorate && ! has_log; then keep_ticket "$deadline"; fi
         fail "$NAME has not started. Read its log with: journalctl -u quorate"
     fi
     forbid_new_cluster "$CONFIG"
-    report_start
 }
 
-finish() {
+# Refuses the files of a setup that is older than the machine's.
+refuse_outdated_setup() {
     if has_setting initial-cluster-token "$TOKEN"; then
         keep_revocations
         keep_authorities
     fi
-    IS_FOUNDER=true
-    if has_setting initial-cluster-state existing "$STAGED/quorate.yaml"; then
-        IS_FOUNDER=false
-        rm -f "$TICKET"
-    fi
+}
+
+# finish IS_FOUNDER
+finish() {
+    refuse_other_data
+    if has_log || ! $1; then rm -f "$TICKET"; fi
+    if has_setting initial-cluster-token "$TOKEN"; then keep_own_list; fi
+    refuse_outdated_setup
     # A member that has lost its disk keeps its settings too.
     if $IS_INSTALLED && ! may_create; then
-        if grep -qxF "$(grep '^initial-advertise-peer-urls:' "$STAGED/quorate.yaml")" "$CONFIG"; then
+        if has_setting initial-advertise-peer-urls "$PEER_URL"; then
             renew
-            if $IS_FOUNDER && ! has_log && ! systemctl is-active --quiet quorate; then explain_no_data; fi
+            if $1 && ! has_log && ! systemctl is-active --quiet quorate; then explain_no_data; fi
             return
         fi
         ! has_log || fail "$NAME has another address on this machine, and nothing was changed. Is this the right machine?"
     fi
-    # Without data, it can only be waiting for a cluster.
-    systemctl stop quorate
-    # The configuration comes last, so that the next attempt does not keep one that has failed the check.
-    DRAFT=$STAGED/.quorate.yaml
-    mv "$STAGED/quorate.yaml" "$DRAFT"
-    install_files
-    report=$(quorate check --config-file "$DRAFT" 2>&1) || fail "$NAME cannot start. Fix what this check reports, and try again. If a file is wrong, correct it on the workstation:
-$report"
+    install_member
     if may_create; then
         start_new_cluster
-        return
-    fi
-    forbid_new_cluster "$DRAFT"
-    install_config
-    if ! $IS_FOUNDER; then
+        if has_log; then
+            report_start
+        else
+            echo "Installed and started $NAME. It waits for all other members, so don't restart it before they are installed."
+        fi
+    elif ! $1; then
         echo "Installed $NAME. Add it to the cluster or restore its data, and then run: systemctl start quorate"
-        return
-    fi
-    # It can still join if it has never run, or with automatic replacement. systemd repeats the attempt.
-    systemctl restart --no-block quorate
-    if await_log 10; then
-        report_start
     else
-        echo "Installed $NAME, which keeps trying to join its cluster."
-        explain_no_data
+        # It can still join if it has never run, or with automatic replacement. systemd repeats the attempt.
+        systemctl restart --no-block quorate
+        if await_log 10; then
+            report_start
+        else
+            echo "Installed $NAME, which keeps trying to join its cluster."
+            explain_no_data
+        fi
     fi
 }

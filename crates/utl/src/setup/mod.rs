@@ -1,145 +1,146 @@
-//! `setup`: the certificates and configuration files of a new cluster, made on the administrator's workstation.
+//! `setup`: the description of a cluster and its certificates, which live on the administrator's workstation.
 //!
 //! ```text
+//! DIR/cluster.yaml     the members, the applications and the settings
+//! DIR/secrets/         the operator's files for /etc/quorate on all machines
 //! DIR/ca/              the two certificate authorities, which never leave the workstation
-//! DIR/members/NAME/    the contents of /etc/quorate on that machine
+//! DIR/members/NAME/    the certificates and the generated configuration of a member
 //! DIR/clients/NAME/    a client's certificate, the environment for quoratectl, and the files of its proxy
 //! DIR/records/         all issued certificates, the revocation list, and the permission to create the cluster
 //! ```
 //!
-//! A member or a client is forgotten by deleting its folder. Its certificates stay on record.
-//!
 //! | module | job |
 //! | --- | --- |
-//! | `names` | parses names and addresses |
+//! | `names`, `description` | parse names, addresses and `cluster.yaml`; no I/O |
+//! | `settings`, `environment` | write a member's configuration and a client's environment; no I/O |
 //! | `authority` | issues certificates; no I/O |
-//! | `texts` | writes and updates the configuration and the environment; no I/O |
 //! | `folder` | reads and writes the directory |
+//! | `upgrade` | derives the description of an older setup |
+//! | `prepare` | derives the folders from the description |
 //! | `records`, `revocations` | remember issued and revoked certificates |
-//! | `update` | writes new certificates together with their records |
+//! | `update` | adds new certificates together with their records |
 //! | `provenance` | protects certificates that the setup has not issued |
 //! | `founding` | decides which installers may create the cluster; no I/O |
-//! | `member`, `renew` | add members; renew and revoke certificates |
+//! | `renew`, `replacement` | renew and revoke certificates; replace the CAs |
 //! | `proxy` | prepares the gRPC proxy of an application |
-//! | `installer` | packs the folder of a member or an application into a shell script |
+//! | `installer` | packs the files of a member or an application into a shell script |
+//! | `apply` | brings the machines and the cluster to the described state |
 
+mod apply;
 mod authority;
 pub(crate) mod cli;
+mod description;
+mod environment;
 mod folder;
 mod founding;
 mod installer;
-mod member;
 mod names;
+mod prepare;
 mod provenance;
 mod proxy;
 mod records;
 mod renew;
+mod replacement;
 mod revocations;
+mod settings;
 #[cfg(test)]
 mod tests;
-mod texts;
 mod update;
+mod upgrade;
 
-use crate::member::quote;
 use crate::{Result, source};
-use authority::{Authorities, Files, Validity};
+use authority::Validity;
 use cli::{Command, Setup};
+use ctl::print::{Printer, Summary};
 use ctl::{Failure, write_out};
-use folder::{CLIENTS, Folder, MEMBERS, RECORDS};
+use description::WrittenMember;
+use folder::{AUTHORITIES, CLIENTS, Folder, RECORDS};
 use founding::{PERMIT, Permit};
-use records::Records;
-use revocations::{LIST, Revocations};
+use names::ROOT;
 use std::path::Path;
-use texts::{CONFIG, ENVIRONMENT};
 use update::Update;
 
-const ROOT: &str = "root";
-
-pub(crate) fn run(flags: &Setup) -> Result {
+pub(crate) fn run(flags: &Setup, printer: &Printer) -> Result<Summary> {
     if matches!(flags.command, Command::Installer(_)) {
         installer::protect_output()?;
     }
-    match execute(flags, (source::now_ms() / 1000) as i64)? {
-        Output::Text(text) => write_out(text.as_bytes()),
-        Output::Script(script) => script.deliver(),
+    match execute(flags, printer, (source::now_ms() / 1000) as i64)? {
+        Output::Text(text) => write_out(text.as_bytes())?,
+        Output::Script(script) => script.deliver()?,
+        Output::Summary(summary) => return Ok(summary),
     }
+    Ok(Summary::data(()))
 }
 
 enum Output {
     Text(String),
     Script(installer::Script),
+    Summary(Summary),
 }
 
-fn execute(flags: &Setup, now_secs: i64) -> Result<Output> {
-    let validity = |lifetime: &cli::Lifetime| Validity {
-        now_secs,
-        days: lifetime.days,
+fn execute(flags: &Setup, printer: &Printer, now_secs: i64) -> Result<Output> {
+    let validity = |days: u16| Validity { now_secs, days };
+    let folder = match flags.command {
+        Command::Cluster(_) => Folder::new(&flags.dir)?,
+        _ => Folder::open(&flags.dir)?,
     };
-    let dir = &flags.dir;
     let text = match &flags.command {
-        Command::Cluster(new) => cluster(dir, new, validity(&new.lifetime)),
-        Command::Member(new) => member::run(&Folder::open(dir)?, new, validity(&new.lifetime)),
-        Command::Client(new) => client(&Folder::open(dir)?, new, validity(&new.lifetime)),
-        Command::Renew(some) => renew::run(&Folder::open(dir)?, some, validity(&some.lifetime)),
+        Command::Cluster(new) => cluster(&folder, new, validity(new.lifetime.days))?,
+        Command::Client(new) => client(&folder, new, validity(new.lifetime.days))?,
+        Command::Renew(some) => renew::run(&folder, some, validity(some.lifetime.days))?,
+        Command::Apply(flags) => {
+            return apply::run(&folder, flags, printer, validity(cli::DEFAULT_DAYS)).map(Output::Summary);
+        }
         Command::Installer(one) => {
-            return installer::script(Folder::open(dir)?, &one.args, now_secs).map(Output::Script);
+            let description = prepare::run(&folder, validity(cli::DEFAULT_DAYS))?;
+            return installer::script(folder, &description, &one.args, now_secs).map(Output::Script);
         }
     };
-    text.map(Output::Text)
+    folder.save()?;
+    Ok(Output::Text(text))
 }
 
-fn cluster(dir: &Path, flags: &cli::Cluster, validity: Validity) -> Result<String> {
+fn cluster(folder: &Folder, flags: &cli::Cluster, validity: Validity) -> Result<String> {
     let machines = names::machines(&flags.args)?;
     let clients = names::clients([ROOT].into_iter().chain(flags.clients.iter().map(String::as_str)))?;
-    let authorities = Authorities::generate(validity.now_secs)?;
-    let peers = texts::peers(&machines);
-    let endpoints = texts::endpoints(&peers);
-    let mut folders = vec![(Path::new(folder::AUTHORITIES).to_owned(), authorities.files())];
-    let mut records = Records::default();
-    let list = Revocations::default().text(&authorities, &records, validity.now_secs)?;
-    let list = (LIST.to_owned(), list);
-    for machine in &machines {
-        let mut files = authorities.member(&machine.name, &machine.hosts, validity)?;
-        records.add(&files);
-        let config = texts::config(machine, &peers, &authorities.token());
-        files.extend([(CONFIG.to_owned(), config), list.clone()]);
-        folders.push((Path::new(MEMBERS).join(&machine.name), files));
-    }
-    let mut ports = proxy::Ports::default();
-    for name in &clients {
-        let mut files = client_files(dir, &authorities, name, true, &endpoints, validity)?;
-        records.add(&files);
-        if name != ROOT {
-            files.extend(proxy::create(name, &mut ports, validity.now_secs)?);
-            files.push(list.clone());
-        }
-        folders.push((Path::new(CLIENTS).join(name), files));
-    }
-    records.add_authorities(&authorities);
-    let permit = (PERMIT.to_owned(), Permit::new(validity.now_secs).text());
-    folders.push((RECORDS.into(), [records.files(), vec![list, permit]].concat()));
-    folder::create(dir, &folders)?;
+    let applications = Vec::from_iter(clients.iter().map(String::as_str).filter(|name| *name != ROOT));
+    let (authorities, token) = authority::generate(validity.now_secs)?;
+    let entry = |machine: &names::Machine| {
+        let written = WrittenMember {
+            address: machine.hosts.join(","),
+            ..WrittenMember::default()
+        };
+        (machine.name.clone(), written)
+    };
+    let settings = format!(
+        "# Tells this cluster from others, and never changes.\n{}: {token}\n{}",
+        settings::TOKEN,
+        include_str!("settings.yaml")
+    );
+    let text = description::text(&machines.iter().map(entry).collect(), &applications, &settings)?;
+    folder.write("", "", &vec![(description::FILE.to_owned(), text)]);
+    folder.write("", AUTHORITIES, &authorities);
+    folder.write(
+        "",
+        RECORDS,
+        &vec![(PERMIT.to_owned(), Permit::new(validity.now_secs).text())],
+    );
+    prepare::run(folder, validity)?;
 
+    let dir: &Path = folder.dir();
     let mut text = format!(
-        "Created {shown}. Keep it private: it can issue certificates for this cluster.\n\
-         Back it up after you have run the installers. An earlier copy could create the cluster a second time.\n",
-        shown = dir.display()
+        "Created {}. Keep it private: it can issue certificates for this cluster.\n",
+        dir.display()
     );
     if machines.len() % 2 == 0 || machines.len() == 1 {
         text += "Three members survive the loss of one machine, and five survive the loss of two. An even number adds nothing.\n";
     }
-    text += "\nNext, install and start the members:\n";
-    for machine in &machines {
-        text += &installer::command(dir, &machine.name, machine.address());
-    }
-    text += &format!(
-        "\nThen turn on authentication:\n  . {}\n  quoratectl user add root --no-password\n  quoratectl auth enable\n",
-        environment_path(dir, ROOT)
-    );
-    for name in clients.iter().filter(|name| *name != ROOT) {
-        text += &format!("  quoratectl user add {name} --no-password --prefix {name}/\n");
-    }
-    Ok(text)
+    Ok(text
+        + &format!(
+            "Review {}, and then start the cluster:\n  {}\n",
+            dir.join(description::FILE).display(),
+            installer::command(dir, "apply")
+        ))
 }
 
 fn client(folder: &Folder, flags: &cli::Client, validity: Validity) -> Result<String> {
@@ -147,43 +148,38 @@ fn client(folder: &Folder, flags: &cli::Client, validity: Validity) -> Result<St
         return Err(Failure::arguments("setup client requires exactly one name"));
     };
     names::clients([name.as_str()])?;
-    let path = folder.path(CLIENTS, name);
+    let (description, path) = (prepare::run(folder, validity)?, folder.path(CLIENTS, name));
     if path.exists() {
         return Err(Failure::error(format!(
             "{} exists already. For a new certificate, use `setup renew {name}`",
             path.display()
         )));
     }
-    let (mut update, endpoints) = (Update::begin(folder)?, texts::endpoints(&folder.peers()?));
-    let is_user = !flags.no_user;
-    let files = client_files(
-        folder.dir(),
-        &update.authorities,
+    let (mut update, is_user) = (Update::begin(folder)?, !flags.no_user);
+    update.add_client(
         name,
         is_user,
-        &endpoints,
+        &description.endpoints(),
+        &mut proxy::Ports::load(folder)?,
         validity,
     )?;
-    update.add(CLIENTS, name, files);
-    if name != ROOT {
-        let mut ports = proxy::Ports::load(folder)?;
-        update.add_proxy(name, proxy::create(name, &mut ports, validity.now_secs)?);
-    }
     let mut text = format!(
-        "Created {}. Give this folder to the application, and create its user:\n  \
+        "Created {}. Give this folder to the client, and create its user:\n  \
          quoratectl user add {name}{} --prefix {name}/\n",
         path.display(),
         if is_user { " --no-password" } else { "" }
     );
-    if name != ROOT && !folder.path(MEMBERS, name).exists() {
-        text +=
-            "To install the folder on the application's machine, with a proxy that hides failed members:\n";
-        text += &installer::command(folder.dir(), name, "ADDRESS");
+    if name != ROOT && description.member(name).is_none() {
+        text += &format!(
+            "To install the folder on the client's machine, with a proxy that hides failed members:\n  {} | ssh root@ADDRESS sh\n",
+            installer::command(folder.dir(), &format!("installer {name}"))
+        );
     }
     let identifies_user = |earlier: &x509::Certificate| {
         authority::hosts(earlier).is_empty()
             && earlier.not_after().0 > validity.now_secs
             && !update.revocations.has(earlier)
+            && folder.certificate(CLIENTS, name, name).ok().as_ref() != Some(earlier)
     };
     if update.records.of(name).any(identifies_user) {
         text += &format!(
@@ -191,23 +187,4 @@ fn client(folder: &Folder, flags: &cli::Client, validity: Validity) -> Result<St
         );
     }
     Ok(text + &update.commit(validity)?)
-}
-
-fn client_files(
-    dir: &Path,
-    authorities: &Authorities,
-    name: &str,
-    is_user: bool,
-    endpoints: &str,
-    validity: Validity,
-) -> Result<Files> {
-    let path = std::path::absolute(dir.join(CLIENTS).join(name)).map_err(Failure::io)?;
-    let mut files = authorities.client(name, is_user, validity)?;
-    files.push((ENVIRONMENT.to_owned(), texts::environment(name, &path, endpoints)));
-    Ok(files)
-}
-
-/// With a slash, because `.` searches the `PATH` for any other name.
-fn environment_path(dir: &Path, client: &str) -> String {
-    quote(&dir.join(CLIENTS).join(client).join(ENVIRONMENT).to_string_lossy())
 }

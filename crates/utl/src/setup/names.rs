@@ -1,17 +1,19 @@
-//! The names and addresses on the command line. Names become file names, common names and words of shell commands.
+//! The names and addresses of members and clients. Names become file names, common names and words of shell commands.
 
 use crate::Result;
 use ctl::Failure;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+/// The administrator.
+pub(super) const ROOT: &str = "root";
 /// The longest common name that X.509 allows.
 const NAME_BYTES_MAX: usize = 64;
 const HOSTNAME_BYTES_MAX: usize = 253;
 const LABEL_BYTES_MAX: usize = 63;
 
 /// A member and its machine.
-#[derive(PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Machine {
     pub name: String,
     /// IP addresses and hostnames for the certificates. Never empty.
@@ -46,7 +48,25 @@ pub(super) fn machines(args: &[String]) -> Result<Vec<Machine>> {
     if machines.is_empty() {
         return Err(usage(""));
     }
-    check_names(machines.iter().map(|machine| &*machine.name))?;
+    distinct(machines)
+}
+
+/// Parses the names of members, each with its hosts between commas.
+pub(super) fn described<'a>(entries: impl Iterator<Item = (&'a str, &'a str)>) -> Result<Vec<Machine>> {
+    let machine = |(name, hosts): (&str, &str)| {
+        Ok(Machine {
+            name: name.to_owned(),
+            hosts: hosts
+                .split(',')
+                .map(|one| host(one.trim()))
+                .collect::<Result<_>>()?,
+        })
+    };
+    distinct(entries.map(machine).collect::<Result<_>>()?)
+}
+
+fn distinct(machines: Vec<Machine>) -> Result<Vec<Machine>> {
+    check(machines.iter().map(|machine| &*machine.name))?;
     let mut seen = BTreeSet::new();
     match machines.iter().find(|machine| !seen.insert(machine.address())) {
         Some(machine) => Err(Failure::arguments(format!(
@@ -60,7 +80,7 @@ pub(super) fn machines(args: &[String]) -> Result<Vec<Machine>> {
 /// Checks the names of clients, and returns each once.
 pub(super) fn clients<'a>(names: impl IntoIterator<Item = &'a str>) -> Result<Vec<String>> {
     let names: BTreeSet<&str> = names.into_iter().collect();
-    check_names(names.iter().copied())?;
+    check(names.iter().copied())?;
     if names.iter().any(|name| name.eq_ignore_ascii_case("ca")) {
         return Err(Failure::arguments(
             "a client cannot be named ca, because ca.pem is the certificate of the CA",
@@ -69,7 +89,7 @@ pub(super) fn clients<'a>(names: impl IntoIterator<Item = &'a str>) -> Result<Ve
     Ok(names.into_iter().map(str::to_owned).collect())
 }
 
-fn check_names<'a>(names: impl Iterator<Item = &'a str>) -> Result {
+pub(super) fn check<'a>(names: impl IntoIterator<Item = &'a str>) -> Result {
     let mut seen = BTreeSet::new();
     for name in names {
         let is_valid = name.starts_with(|first: char| first.is_ascii_alphanumeric())
@@ -92,7 +112,7 @@ fn check_names<'a>(names: impl Iterator<Item = &'a str>) -> Result {
 }
 
 /// Returns the usual spelling of an IP address or a hostname.
-fn host(text: &str) -> Result<String> {
+pub(super) fn host(text: &str) -> Result<String> {
     let invalid = |reason: &str| Err(Failure::arguments(format!("invalid address {text:?}: {reason}")));
     let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     if let Ok(address) = bare.unwrap_or(text).parse::<IpAddr>() {

@@ -37,11 +37,18 @@ impl Check<'_> {
                 .into_iter()
                 .flatten();
             let successor = files.find(|(name, _)| *name == format!("{}.pem", pair.stem));
+            let is_trust_replaced = changes
+                .get(&(pair.group, pair.name.clone()))
+                .into_iter()
+                .flatten();
+            let is_trust_replaced = is_trust_replaced
+                .map(|(name, _)| name)
+                .any(|name| *name == ca.file());
             if let Some((_, successor)) = successor {
                 self.check_own(&pair, &authority::parse(successor).map_err(Failure::error)?)?;
             }
             // A new member must trust all that the others trust.
-            if successor.is_some() || (pair.group == MEMBERS && issues_for(MEMBERS)) {
+            if is_trust_replaced || (pair.group == MEMBERS && issues_for(MEMBERS)) {
                 self.check_known_authorities(&pair, ca)?;
             }
             if issues_for(MEMBERS) || (issues_for(CLIENTS) && pair.group == MEMBERS && !is_peer) {
@@ -63,12 +70,7 @@ impl Check<'_> {
         let Some(key) = self.folder.read_optional(&path)? else {
             return Ok(());
         };
-        let key = authority::public_key(&key);
-        if !self
-            .records
-            .all()
-            .any(|own| Some(own.public_key()) == key.as_ref())
-        {
+        if !authority::public_key(&key).is_some_and(|key| self.records.has_key(&key)) {
             return Err(Failure::error(format!(
                 "{} is not the key of a certificate that this setup has issued, and nothing was changed. To get a new \
                  key, move the file away",
@@ -138,8 +140,8 @@ fn foreign(path: &Path) -> Failure {
 
 fn skipped_step(path: &Path, fault: &str) -> Failure {
     Failure::error(format!(
-        "{} {fault}, so connections would fail. Nothing was changed. Follow the steps of \"Replace the CAs\" in certificate-authorities.md \
-         in their order",
+        "{} {fault}, so connections would fail. Nothing was changed. Restore the folder ca, and use `setup renew --ca` to \
+         replace the CAs",
         path.display()
     ))
 }

@@ -3,9 +3,9 @@
 //! It presents the application's certificate to the cluster, and therefore admits only clients with that name.
 
 use super::authority::{self, Files};
+use super::environment::ENVIRONMENT;
 use super::folder::{CLIENTS, Folder};
 use super::revocations::LIST;
-use super::texts::ENVIRONMENT;
 use crate::Result;
 use ctl::Failure;
 use std::collections::BTreeSet;
@@ -68,7 +68,7 @@ pub(super) fn renew(
     has_leaked: bool,
     now_secs: i64,
 ) -> Result<Files> {
-    let lacks = |file: &str| !folder.path(CLIENTS, client).join(file).exists();
+    let lacks = |file: &str| !folder.has(CLIENTS, client, file);
     let (stem, mut files) = (stem(client), Files::new());
     if has_leaked || lacks(&format!("{stem}.pem")) || lacks(&format!("{stem}.key")) {
         files.extend(authority::proxy(&stem, now_secs)?);

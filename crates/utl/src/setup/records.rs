@@ -4,7 +4,7 @@
 use super::authority::{self, Authorities, Files, PemCertificate};
 use super::folder::{Folder, RECORDS};
 use crate::Result;
-use x509::Certificate;
+use x509::{Certificate, PublicKey};
 
 pub(super) const ISSUED: &str = "issued.pem";
 /// Version 0.5 keeps no records, so a certificate that it has issued may have predecessors that nobody knows.
@@ -55,7 +55,7 @@ impl Records {
         }
     }
 
-    pub(super) fn add_authorities(&mut self, authorities: &Authorities) {
+    fn add_authorities(&mut self, authorities: &Authorities) {
         for ca in authorities
             .clients
             .trusted
@@ -79,6 +79,10 @@ impl Records {
 
     pub(super) fn has(&self, certificate: &Certificate) -> bool {
         self.all().any(|known| known == certificate)
+    }
+
+    pub(super) fn has_key(&self, key: &PublicKey) -> bool {
+        self.all().any(|known| known.public_key() == key)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Certificate> {

@@ -1,13 +1,17 @@
 //! `setup renew`
 
 use super::authority::{self, Validity};
+use super::description::Description;
 use super::folder::{CLIENTS, Folder, MEMBERS, RECORDS};
+use super::names::ROOT;
 use super::records::ISSUED;
-use super::texts::{self, CONFIG};
+use super::revocations::LIST;
+use super::settings::SECURITY;
 use super::update::Update;
-use super::{ROOT, cli, installer, proxy};
+use super::{cli, installer, prepare, proxy, replacement};
 use crate::Result;
 use ctl::Failure;
+use std::path::Path;
 
 pub(super) fn run(folder: &Folder, flags: &cli::Renew, validity: Validity) -> Result<String> {
     let wanted = &flags.args;
@@ -16,11 +20,19 @@ pub(super) fn run(folder: &Folder, flags: &cli::Renew, validity: Validity) -> Re
             "--revoke needs the names of the members or clients whose certificates must stop working",
         ));
     }
-    let (mut update, peers) = (Update::begin(folder)?, folder.peers()?);
-    let clients = folder.names(CLIENTS)?;
+    if flags.ca && !wanted.is_empty() {
+        return Err(Failure::arguments(
+            "--ca replaces all certificates, so it cannot be used with names",
+        ));
+    }
+    let description = prepare::run(folder, validity)?;
+    if flags.ca {
+        return replace_authorities(folder, validity);
+    }
+    let (mut update, clients) = (Update::begin(folder)?, folder.names(CLIENTS)?);
     // The certificates of a deleted folder can be revoked, and get no successor.
     let is_known = |name: &String| {
-        peers.contains_key(name)
+        description.member(name).is_some()
             || clients.contains(name)
             || (flags.revoke && update.records.of(name).next().is_some())
     };
@@ -33,11 +45,13 @@ pub(super) fn run(folder: &Folder, flags: &cli::Renew, validity: Validity) -> Re
     }
 
     let is_wanted = |name: &String| wanted.is_empty() || wanted.contains(name);
-    let (renewed, others): (Vec<_>, Vec<_>) = peers.iter().partition(|(name, _)| is_wanted(name));
-    for (name, _) in &renewed {
-        let hosts = authority::hosts(&folder.certificate(MEMBERS, name, authority::SERVER)?);
-        let files = update.authorities.member(name, &hosts, validity)?;
-        update.add(MEMBERS, name, files);
+    let machines = description.members.iter().map(|member| &member.machine);
+    let renewed = Vec::from_iter(machines.filter(|machine| is_wanted(&machine.name)));
+    for machine in &renewed {
+        let files = update
+            .authorities
+            .member(&machine.name, &machine.hosts, validity)?;
+        update.add(MEMBERS, &machine.name, files);
     }
     let (mut copies, mut ports) = (String::new(), proxy::Ports::load(folder)?);
     for name in clients.iter().filter(|name| is_wanted(name)) {
@@ -51,32 +65,23 @@ pub(super) fn run(folder: &Folder, flags: &cli::Renew, validity: Validity) -> Re
         copies += &format!("  {}\n", folder.path(CLIENTS, name).display());
     }
 
-    let installs = |members: &[(&String, &String)]| {
-        let line =
-            |(name, url): &(&String, &String)| installer::command(folder.dir(), name, texts::host(url));
-        String::from_iter(members.iter().map(line))
-    };
-    let until = update.authorities.expiry(validity).date();
+    let (until, apply) = (
+        update.authorities.expiry(validity).date(),
+        installer::command(folder.dir(), "apply"),
+    );
     let mut text = String::new();
     if flags.revoke {
-        text += &revoke(folder, &mut update, wanted)?;
+        text += &revoke(&description, &mut update, wanted)?;
         if !(renewed.is_empty() && copies.is_empty()) {
             text += &format!("The new certificates are valid until {until}.\n");
         }
-        // A member needs its new certificate by the time that the others reject the old one.
-        text += &format!(
-            "\nThe revoked certificates keep working until you run the installer for every member. It reports if one \
-             needs a restart:\n{}{}",
-            installs(&renewed),
-            installs(&others)
-        );
+        text += &format!("\nThe revoked certificates keep working until you run:\n  {apply}\n");
     } else {
         text += &format!(
             "The new certificates are valid until {until}. The old ones keep working until they expire.\n"
         );
         if !renewed.is_empty() {
-            let installs = installs(&renewed);
-            text += &format!("\nInstall them on the members, which need no restart:\n{installs}");
+            text += &format!("\nInstall them on the members, which need no restart:\n  {apply}\n");
         }
     }
     if !copies.is_empty() {
@@ -90,16 +95,38 @@ pub(super) fn run(folder: &Folder, flags: &cli::Renew, validity: Validity) -> Re
     Ok(text + &update.commit(validity)?)
 }
 
-/// Puts all certificates of these names on the list, and makes the members' configuration files use it.
-fn revoke(folder: &Folder, update: &mut Update<'_>, names: &[String]) -> Result<String> {
-    for (name, config) in folder.configs()? {
-        let config = texts::with_revocations(&config).map_err(|reason| {
-            Failure::error(format!(
-                "{} {reason}. Nothing was changed",
-                folder.path(MEMBERS, &name).join(CONFIG).display()
-            ))
-        })?;
-        update.add(MEMBERS, &name, vec![(CONFIG.to_owned(), config)]);
+fn replace_authorities(folder: &Folder, validity: Validity) -> Result<String> {
+    let records = Update::begin(folder)?.records;
+    for pair in folder.pairs()?.iter().filter(|pair| pair.group == MEMBERS) {
+        if !records.has(&folder.certificate(MEMBERS, &pair.name, &pair.stem)?) {
+            return Err(Failure::error(format!(
+                "{} is from your own CA, which the setup cannot replace. Nothing was changed",
+                pair.certificate().display()
+            )));
+        }
+    }
+    replacement::begin(folder, validity.now_secs)?;
+    prepare::run(folder, validity)?;
+    Ok(format!(
+        "Created new CAs. The next command puts them in use, and tells you when to give the clients their new folders:\n  {}\n",
+        installer::command(folder.dir(), "apply")
+    ))
+}
+
+/// Puts all certificates of these names on the list.
+fn revoke(description: &Description, update: &mut Update<'_>, names: &[String]) -> Result<String> {
+    for member in &description.members {
+        let list = |key: &str| member.settings.get(key)?.get("crl-file")?.as_str();
+        if !SECURITY
+            .iter()
+            .all(|key| list(key).is_some_and(|path| Path::new(path).ends_with(LIST)))
+        {
+            return Err(Failure::error(format!(
+                "{} has a crl-file of your own, or none, and nothing was changed. To switch to the setup's list and keep \
+                 your entries, copy yours to {RECORDS}/own.crl in the setup, and remove the setting from cluster.yaml",
+                member.machine.name
+            )));
+        }
     }
     let mut text = String::new();
     for name in names {
@@ -116,14 +143,14 @@ fn limits(folder: &Folder, update: &Update<'_>, names: &[String]) -> String {
     if update.records.may_be_incomplete(&update.authorities) {
         text += &format!(
             "\nWarning: version 0.5 kept no record of certificates. Any that it renewed or replaced, or whose folder was \
-             deleted at that time, are NOT revoked. {}. Otherwise, follow \"Replace the CAs\" in certificate-authorities.md.\n",
+             deleted at that time, are NOT revoked. {}. Otherwise, run `setup renew --ca`.\n",
             how_to_record(folder)
         );
     }
     let mut revoked = names.iter().flat_map(|name| update.records.of(name));
     if revoked.any(|certificate| !authority::hosts(certificate).is_empty()) {
         text += "\nWarning: clients don't read the list. Whoever has a member's old key and can intercept their traffic can \
-                 pose as that member until the certificate expires. To prevent that, follow \"Replace the CAs\" in certificate-authorities.md.\n";
+                 pose as that member until the certificate expires. To prevent that, run `setup renew --ca`.\n";
     }
     text
 }

@@ -75,6 +75,10 @@ impl Revocations {
         count
     }
 
+    pub(super) fn add(&mut self, certificate: &Certificate) {
+        self.serials.insert(certificate.serial().to_vec());
+    }
+
     /// Returns the text of the list. An existing copy is reused if it says the same.
     pub(super) fn text(&self, authorities: &Authorities, records: &Records, now_secs: i64) -> Result<String> {
         let signers = [&authorities.clients, &authorities.peers];

@@ -1,12 +1,15 @@
-//! The way from new certificates to the disk, for all commands that extend a setup. Nothing is written before everything
-//! has been read, issued and checked.
+//! The way from new certificates into the folder, together with their records and the revocation list.
 
 use super::authority::{Authorities, Files, Validity};
+use super::environment::{self, ENVIRONMENT};
 use super::folder::{CLIENTS, Folder, MEMBERS, RECORDS};
+use super::names::ROOT;
 use super::provenance::{Changes, Check};
 use super::records::Records;
 use super::revocations::{LIST, Revocations};
+use super::{proxy, replacement};
 use crate::Result;
+use ctl::Failure;
 use std::collections::BTreeMap;
 
 pub(super) struct Update<'a> {
@@ -22,7 +25,7 @@ pub(super) struct Update<'a> {
 
 impl Update<'_> {
     pub(super) fn begin(folder: &Folder) -> Result<Update<'_>> {
-        let authorities = folder.authorities()?;
+        let authorities = replacement::authorities(folder)?;
         Ok(Update {
             folder,
             records: Records::load(folder, &authorities)?,
@@ -37,6 +40,29 @@ impl Update<'_> {
     pub(super) fn add(&mut self, group: &'static str, name: &str, files: Files) {
         let entry = self.folders.entry((group, name.to_owned()));
         entry.or_default().extend(files);
+    }
+
+    /// Adds the folder of a new client.
+    pub(super) fn add_client(
+        &mut self,
+        name: &str,
+        is_user: bool,
+        endpoints: &str,
+        ports: &mut proxy::Ports,
+        validity: Validity,
+    ) -> Result {
+        let path = std::path::absolute(self.folder.path(CLIENTS, name)).map_err(Failure::io)?;
+        let mut files = self.authorities.client(name, is_user, validity)?;
+        files.push((ENVIRONMENT.to_owned(), environment::text(name, &path, endpoints)));
+        self.add(CLIENTS, name, files);
+        if name != ROOT {
+            self.add_proxy(name, proxy::create(name, ports, validity.now_secs)?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.folders.is_empty()
     }
 
     /// Adds files for the proxy of a client, which gets the current revocation list with them.
@@ -70,12 +96,11 @@ impl Update<'_> {
             files.push((LIST.to_owned(), list.clone()));
             self.add(CLIENTS, &name, files);
         }
-        // The records come first, so that an interruption leaves no certificate that cannot be revoked.
         let mut records = self.records.files();
         records.push((LIST.to_owned(), list));
-        self.folder.write("", RECORDS, &records)?;
+        self.folder.write("", RECORDS, &records);
         for ((group, name), files) in &self.folders {
-            self.folder.write(group, name, files)?;
+            self.folder.write(group, name, files);
         }
         Ok(self.authorities.expiry_warning(validity).unwrap_or_default())
     }

@@ -28,39 +28,43 @@ pub(crate) struct Access {
 impl Access {
     /// Returns the permissions that the flags ask for.
     pub(super) fn permissions(&self, user: &str) -> Result<Vec<Permission>> {
-        let readable = self
-            .read_prefixes
-            .iter()
-            .filter(|prefix| !self.prefixes.contains(prefix));
-        let writable = self.prefixes.iter().map(|prefix| (prefix, Type::Readwrite));
-        let mut permissions = Vec::new();
-        for (prefix, kind) in writable.chain(readable.map(|prefix| (prefix, Type::Read))) {
-            // An unset shell variable must not open all keys.
-            if prefix.is_empty() {
-                return Err(Failure::arguments(
-                    "the prefix is empty. To open every key, use `role grant-permission --all`",
-                ));
-            }
-            if user == "root" {
-                return Err(Failure::arguments(
-                    "root has access to all keys, and takes no prefix",
-                ));
-            }
-            if prefix.ends_with(char::is_alphanumeric) {
-                return Err(Failure::arguments(format!(
-                    "the prefix {prefix} has no final slash, so it would also open {prefix}-other/. You probably mean \
-                     {prefix}/. If not, grant it with `role grant-permission --prefix`"
-                )));
-            }
-            let key = Bytes::from(prefix.clone());
-            permissions.push(Permission {
-                perm_type: kind as i32,
-                range_end: prefix_end(&key),
-                key,
-            });
+        let permissions =
+            prefix_permissions(&self.prefixes, &self.read_prefixes).map_err(Failure::arguments)?;
+        if user == "root" && !permissions.is_empty() {
+            return Err(Failure::arguments(
+                "root has access to all keys, and takes no prefix",
+            ));
         }
         Ok(permissions)
     }
+}
+
+/// Returns the permissions of an application, or why one of its prefixes is probably a mistake.
+pub fn prefix_permissions(writable: &[String], readable: &[String]) -> Result<Vec<Permission>, String> {
+    let readable = readable.iter().filter(|prefix| !writable.contains(prefix));
+    let writable = writable.iter().map(|prefix| (prefix, Type::Readwrite));
+    let mut permissions = Vec::new();
+    for (prefix, kind) in writable.chain(readable.map(|prefix| (prefix, Type::Read))) {
+        // An unset shell variable must not open all keys.
+        if prefix.is_empty() {
+            return Err(
+                "the prefix is empty. To open every key, use `role grant-permission --all`".to_owned(),
+            );
+        }
+        if prefix.ends_with(char::is_alphanumeric) {
+            return Err(format!(
+                "the prefix {prefix} has no final slash, so it would also open {prefix}-other/. You probably mean \
+                 {prefix}/. If not, grant it with `role grant-permission --prefix`"
+            ));
+        }
+        let key = Bytes::from(prefix.clone());
+        permissions.push(Permission {
+            perm_type: kind as i32,
+            range_end: prefix_end(&key),
+            key,
+        });
+    }
+    Ok(permissions)
 }
 
 /// Gives the role `name` exactly these permissions. It precedes the user, so that an interrupted command can be repeated.

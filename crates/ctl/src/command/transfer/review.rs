@@ -2,6 +2,7 @@
 
 use super::saved;
 use super::session::{Session, failure, keys};
+use crate::confirmation::confirm;
 use crate::exit::{Cause, Failure, Result};
 use crate::go;
 use crate::print::console::value_difference;
@@ -335,18 +336,12 @@ impl Review<'_> {
         if self.flags.yes || (self.is_import && (summary.delete == 0 || !is_terminal)) {
             return Ok(());
         }
-        eprint!("Apply these changes? [y/N] ");
-        let mut answer = String::new();
-        io::stdin().read_line(&mut answer).map_err(Failure::io)?;
-        if !is_terminal || answer.is_empty() {
-            eprintln!();
+        if confirm("Apply these changes?")? {
+            return Ok(());
         }
-        match answer.trim().to_lowercase().as_str() {
-            "y" | "yes" => Ok(()),
-            _ => Err(Failure::error(
-                "not confirmed, so nothing was changed. Answer y, or add --yes",
-            )),
-        }
+        Err(Failure::error(
+            "not confirmed, so nothing was changed. Answer y, or add --yes",
+        ))
     }
 
     fn apply(&self, session: &mut Session, plan: &Plan, summary: &mut Summary) -> Result {

@@ -25,7 +25,7 @@ pub async fn check(build: &Build, file: &Path) -> Result<()> {
     let (member, metrics_port) = (&mut cluster.members[0], reserve_port());
     configure(member, &folder, metrics_port.port())?;
     setup(build, &folder, "client billing")?;
-    for commands in [&[][..], &["renew node1", "member node2=127.0.0.2"]] {
+    for commands in [&[][..], &["renew node1"]] {
         for command in commands {
             setup(build, &folder, command)?;
         }
@@ -36,8 +36,18 @@ pub async fn check(build: &Build, file: &Path) -> Result<()> {
         put("shop")?;
         put("billing")?;
     }
-    let installer = setup(build, &folder, "installer node1")?;
-    ensure!(installer.contains("BEGIN CERTIFICATE"), "{installer}");
+    let description = folder.join("cluster.yaml");
+    let text = std::fs::read_to_string(&description)?;
+    std::fs::write(
+        description,
+        text.replace("\nmembers:\n", "\nmembers:\n  node2: 127.0.0.2\n"),
+    )?;
+    for name in ["node1", "node2"] {
+        let installer = setup(build, &folder, &format!("installer {name}"))?;
+        let has_all =
+            installer.contains("BEGIN CERTIFICATE") && installer.contains("quota-backend-bytes: 8GiB");
+        ensure!(has_all, "{installer}");
+    }
     Ok(())
 }
 

@@ -1,7 +1,11 @@
-//! No flag, YAML key, command, route, metric or item of proto/ of a release since 0.6 disappears.
+//! No flag, YAML key, command, route, metric or item of proto/ of a release since 0.6 disappears, unless the changelog
+//! has its upgrade step.
 
 use compatibility::surface::{self, Surface};
 use compatibility::{Build, recorded};
+
+/// Commands that were removed on purpose, along with their flags.
+const WITHDRAWN: &[&str] = &["quorateutl setup member"];
 
 /// Items of each kind that no version has. Catches a probe that accepts everything.
 const INVENTED: &[&str] = &[
@@ -45,7 +49,17 @@ async fn nothing_of_a_release_disappears() {
     let missing = surface::missing(&Build::current(), &crate::repository(), &items)
         .await
         .unwrap();
-    let lost: Vec<_> = missing.difference(&invented).collect();
+    let mut lost: Vec<_> = missing.difference(&invented).collect();
+    let changelog = std::fs::read_to_string(crate::repository().join("CHANGELOG.md")).unwrap();
+    for command in WITHDRAWN {
+        assert!(
+            changelog.contains(&format!("**If a script runs `{command}`,**")),
+            "{command}"
+        );
+        lost.retain(|item| {
+            **item != format!("command {command}") && !item.starts_with(&format!("flag {command} -"))
+        });
+    }
     assert!(
         lost.is_empty(),
         "a release had these items, so they must stay: {lost:#?}"

@@ -5,21 +5,23 @@ rm node?/etc/quorate/backup.key
 CLIENT_ENDPOINTS=$ETCDCTL_ENDPOINTS start_cluster
 
 # Continuous backup
-take 'backup:'
-for name in node1 node2 node3; do localize "$COMMAND" >>"$(settings $name)"; done
+# These machines are not the setup's, so the test takes the steps of `setup apply` itself. operations.sh runs that.
+restart() { for name; do MACHINE=$name systemctl restart; done; }
+take 'settings:'
+for name in node1 node2 node3; do localize "$COMMAND" | sed '1d; s/^  //' >>"$(settings $name)"; done
+take 'quorateutl setup apply'
 # Two members that get the setting within a second can each begin a timeline, and the page shows only one.
-run 'systemctl restart' node1
+restart node1
 await is_uploaded
-on node2 node3
+restart node2 node3
 
 # Encrypt the backup
-run '(umask 077; openssl rand'
-cp node1/etc/quorate/backup.key node2/etc/quorate
-cp node1/etc/quorate/backup.key node3/etc/quorate
-run chown node1 node2 node3
-KEY=$WORK/node1/etc/quorate/backup.key
+take '(umask 077; openssl rand'
+eval "$COMMAND"
+KEY=$WORK/quorate-setup/secrets/backup.key
 edit "/^backup:/a\\  encryption-key-file: $KEY" node1 node2 node3
-run 'systemctl restart' node1 node2 node3
+take 'quorateutl setup apply'
+restart node1 node2 node3
 for words in 'backup verify' 'backup prune' 'backup snapshot' 'restore-prefix /app/' 'quorateutl restore'; do
     substitute "$words" "$words --encryption-key-file $KEY"
 done

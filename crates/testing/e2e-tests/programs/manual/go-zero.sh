@@ -7,15 +7,9 @@ APPLICATIONS=(shop stock till web)
 FOLDERS=/etc/quorate/clients
 
 quorateutl setup cluster node1=10.0.0.1 node2=10.0.0.2 node3=10.0.0.3 --client shop --dir "$SETUP"
-for n in 1 2 3; do install "node$n" $n; done
+for name in "${APPLICATIONS[@]:1}"; do add_to applications "  $name: {write: [shop/]}"; done
+apply
 as root
-await quoratectl endpoint health
-quoratectl user add root --no-password
-quoratectl auth enable
-for name in "${APPLICATIONS[@]}"; do
-    [ "$name" = shop ] || quorateutl setup client "$name" --dir "$SETUP"
-    quoratectl user add "$name" --no-password --prefix shop/
-done
 
 run 'quorateutl setup installer shop'
 for name in "${APPLICATIONS[@]:1}"; do install "$name" 4; done

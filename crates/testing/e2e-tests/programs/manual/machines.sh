@@ -20,7 +20,8 @@ provision() {
         # As in production, the data directory is a mount point, which cannot be renamed.
         mount --bind "$MACHINE/var/lib/quorate" "$MACHINE/var/lib/quorate"
         rm -rf "quorate-setup/members/$MACHINE"
-        quorateutl setup member "$MACHINE=${ADDRESSES[$MACHINE]}" >/dev/null
+        sed -i "/^  $MACHINE:/d; /^members:/a\\  $MACHINE: ${ADDRESSES[$MACHINE]}" quorate-setup/cluster.yaml
+        quorateutl setup installer "$MACHINE" >/dev/null
         cp certs/backup.key "quorate-setup/members/$MACHINE"/* "$MACHINE/etc/quorate"
         localize "$(cat "$(settings "$MACHINE")")
 backup:
@@ -29,7 +30,7 @@ backup:
         mv localized "$(settings "$MACHINE")"
         edit "/^initial-cluster:/c $FOUNDERS" "$MACHINE"
         # At the default cost, each login of an unoptimized build takes most of a second.
-        edit '/^initial-cluster-state:/s/existing/new/; s/^name: "\(.*\)"/name: \1/; 1i bcrypt-cost: 4' "$MACHINE"
+        edit '/^initial-cluster-state:/s/existing/new/; /^max-learners:/d; 1i bcrypt-cost: 4' "$MACHINE"
     done
 }
 
@@ -74,8 +75,12 @@ systemctl() {
     esac
 }
 journalctl() { tail -n "$4" "$WORK/$MACHINE/journal"; }
+# The machines share /etc.
+quorateutl() {
+    if [[ $1 = member && $* != *--config-file* ]]; then set -- "$@" --config-file "$(settings "$MACHINE")"; fi
+    command quorateutl "$@"
+}
 # The test has only one user.
-chown() { [ -e "${*: -1}" ]; }
 sudo() { "${@:3}"; }
 
 # Prints the client URLs of these machines.
@@ -161,7 +166,7 @@ replace() {
     await quoratectl member promote "$(id_of "$1")"
 }
 
-# The procedure "Add a replica", from the new machine's settings on.
+# The procedure "Add a replica by hand", from the new machine's settings on.
 add_replicas() {
     local name
     for name in "$@"; do

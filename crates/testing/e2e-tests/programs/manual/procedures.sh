@@ -110,7 +110,7 @@ poll() {
 }
 
 # Fails unless the last command has printed this pattern.
-printed() { grep -qE -- "$1" "$WORK/printed" || die "the output lacks \"$1\""; }
+printed() { grep -qE -- "$1" "$WORK/printed" || die "the output lacks \"$1\":"$'\n'"$(cat "$WORK/printed")"; }
 
 finish() {
     check_clients

@@ -8,25 +8,20 @@ for n in 1 2 3 4; do boot $n; done
 ssh root@10.0.0.2 systemctl start quorate
 run 'quorateutl setup cluster'
 await ssh root@10.0.0.2 systemctl is-active quorate
-refused 'data of another member' install node2 2
-ssh root@10.0.0.2 "$(grep '^  ' printed)"
-# A failed login does not use up the permission to create the cluster either.
-quorateutl setup installer node1 --dir "$SETUP" | (sleep 0.5) || true
+refused 'data that is not this member' apply
+[ ! -e 10.0.0.1/etc/quorate/server.pem ]
+ssh root@10.0.0.2 'systemctl stop quorate && quorateutl member set-aside'
 # The operator has chosen another disk for one member.
-command install -d -o 4711 10.0.0.3/lib/disk
-sed -i '/^data-dir:/c data-dir: /var/lib/disk/data' "$SETUP/members/node3/quorate.yaml"
-run 'quorateutl setup installer node1'
-run 'quorateutl setup installer node2'
-run 'quorateutl setup installer node3'
-refused 'the machine of node3' install node1 3
-run '. quorate-setup/clients/root/env'
-await quoratectl endpoint health
-run 'quoratectl user add root'
-run 'quoratectl auth enable'
-run 'quoratectl user add shop'
+command install -d -o 4711 10.0.0.3/lib/disk 10.0.0.4/lib/disk
+describe 's,node3: .*,node3: {address: 10.0.0.3\, settings: {data-dir: /var/lib/disk/data}},'
+run 'quorateutl setup apply'
 run '. quorate-setup/clients/shop/env'
 run 'quoratectl put'
-[ "$STEP" -le 10 ]
+[ "$STEP" -le 4 ]
+take members:
+run 'quorateutl setup apply --dry-run'
+printed 'as described'
+refused 'the machine of node3' install node1 3
 
 refused 'permission denied' quoratectl put shopping/open yes
 [ "$(cat 10.0.0.[123]/etc/quorate/quorate.yaml | grep -c '^initial-cluster-state: existing')" = 3 ]
@@ -69,12 +64,8 @@ await is_unlisted
 
 # Add an application
 as root
-run 'quorateutl setup client'
-run 'quoratectl user add billing'
-refused 'already exists' quoratectl user add billing --no-password --prefix other/
-quoratectl role add wide
-quoratectl role grant-permission wide read --from-key a
-refused 'other permissions' quoratectl user add wide --no-password --prefix wide/
+add_block applications
+run 'quorateutl setup apply'
 as billing
 [ "$(quoratectl get --print-value-only shop/open)" = yes ]
 refused 'permission denied' quoratectl put shop/open no
@@ -82,112 +73,84 @@ as root
 
 # Remove an application
 cp -r "$SETUP/clients/billing" old-billing
-run 'quoratectl user delete billing'
-run 'quorateutl setup renew billing'
-follow_printed
-run 'rm -r'
+describe '/^  billing:/d'
+refused 'not confirmed' apply </dev/null
+quoratectl user get billing
+run 'quorateutl setup apply' <<<y
+[ ! -e "$SETUP/clients/billing" ]
 quoratectl user add billing --no-password
 is_rejected old-billing 1 2 3
 
-# Prepare a new machine, with the commands that the first one prints.
-ssh root@10.0.0.3 systemctl stop quorate
-command install -d -o 4711 10.0.0.4/lib/disk
-run 'quorateutl setup member'
-mapfile -t NEXT < <(grep -E '^  (quoratectl|ssh)' printed)
-run 'quorateutl setup installer node3'
-for line in "${NEXT[@]}"; do await eval "$line"; done
-as root
-await quoratectl endpoint health
+# Other users
+run 'quorateutl setup client'
+run 'quoratectl user add alice'
+refused 'already exists' quoratectl user add alice --no-password --prefix other/
+quoratectl role add wide
+quoratectl role grant-permission wide read --from-key a
+refused 'other permissions' quoratectl user add wide --no-password --prefix wide/
 
-# Renew the certificates. Each put makes a new connection, and none may fail.
-write_until_renewed() {
-    local count=0
-    trap - ERR
-    until [ -e renewed ]; do
-        (. "$(realpath "$1")/env" && quoratectl put shop/counter "$((count + 1))" >/dev/null) || return 1
-        count=$((count + 1))
-        sleep 0.1
-    done
-    echo "$count" >last-count
-}
+# Replace a machine
+power_off 3
+describe 's/address: 10.0.0.3/address: 10.0.0.4/'
+run 'quorateutl setup apply' <<<y
+as root
+quoratectl endpoint health
+quoratectl user get alice
+
+# Renew the certificates
 cp -r "$SETUP/clients/shop" old-shop
-write_until_renewed old-shop &
-WRITER=$!
+start_writer old-shop
 await eval 'quoratectl get shop/counter | grep .'
 OLD=$(served 10.0.0.1:2379)
 run 'quorateutl setup renew'
-run 'quorateutl setup installer node1'
-install node2 2
-install node3 4
-refused 'the machine of node2' install node1 2
+run 'quorateutl setup apply'
 for pair in server:2379 peer:2380; do
     NEW=$(openssl x509 -noout -serial -in "$SETUP/members/node3/${pair%:*}.pem")
     [ "$(served "10.0.0.4:${pair#*:}")" = "$NEW" ]
 done
 [ "$(served 10.0.0.1:2379)" != "$OLD" ]
-touch renewed
-wait $WRITER
+stop_writer
 
-# Revoke a certificate. node2 is configured as by version 0.5, and the thief has the one from before the renewal.
-sed -i /crl-file/d 10.0.0.2/etc/quorate/quorate.yaml
-rm 10.0.0.2/etc/quorate/revocations.crl
-ssh root@10.0.0.2 systemctl restart quorate
-await quoratectl endpoint health
+# Revoke a certificate. The thief has the one from before the renewal.
 cp -r "$SETUP" outdated
 (. old-shop/env && ETCDCTL_ENDPOINTS=https://10.0.0.1:2379 exec quoratectl watch shop/counter --rev 1) >watched 2>&1 &
 THIEF=$!
 await grep -q PUT watched
 run 'quorateutl setup renew shop'
-run 'quorateutl setup installer node1'
+run 'quorateutl setup apply'
 await grep -q 'certificate was revoked.*"shop"' 10.0.0.1/journal
 await grep -q 'Warning: .*was revoked' watched
 kill $THIEF 2>/dev/null || true
-install node3 4
-for n in 1 2; do install node2 2 >printed && printed 'until it is restarted'; done
-ssh root@10.0.0.2 systemctl restart quorate
-await quoratectl endpoint health
 install node2 2 >printed && printed 'rejects the revoked'
+refused 'take back the revocation' quorateutl setup apply --dir outdated
 SETUP=$WORK/outdated refused 'take back the revocation' install node1 1
 is_rejected old-shop 1 2 4
 
 # The same for root and for a member, whose own connections continue with its new certificate.
 cp -r "$SETUP/clients/root" old-root
 cp -r "$SETUP/members/node2" old-node2
-(cd workstation && quorateutl setup renew root node2 --revoke) >printed
-follow_printed
+(cd workstation && quorateutl setup renew root node2 --revoke)
+apply
 is_rejected old-root 1 2 4
 await grep -q 'certificate was revoked.*"node2"' 10.0.0.1/journal
 refused revoked get --insecure --cert old-node2/peer.pem --key old-node2/peer.key https://10.0.0.1:2380/version
 await quoratectl endpoint health
 
-# Replace the CAs, while an application connects for each write. It gets its files after the members.
+# Replace the CAs, while an application connects for each write. It gets its files once.
 cp -r "$SETUP/clients/shop" application
 ln -s application current
-rm renewed
-write_until_renewed current &
-WRITER=$!
-# renew_all ROUND
-renew_all() {
-    (cd workstation && quorateutl setup renew) >printed
-    follow_printed
-    cp -r "$SETUP/clients/shop" "application$1"
-    ln -sfn "application$1" current
-    await eval 'quoratectl get shop/counter | grep .'
-}
-run 'quorateutl setup cluster --dir next-ca'
-run 'cat next-ca'
-renew_all 1
-run 'cp next-ca/ca/*.key'
-renew_all 2
-run 'cp next-ca/ca/*.pem'
-cp -r "$SETUP" before-the-end
-renew_all 3
-touch renewed
-wait $WRITER
-(. application1/env && refused UnknownCA quoratectl --command-timeout 1s get shop/counter)
-cp outdated/members/node1/*ca.pem before-the-end/members/node1
-rm before-the-end/records/authorities.pem
-SETUP=$WORK/before-the-end refused 'does not know' install node1 1
+start_writer current
+cp -r "$SETUP" old-cas
+run 'quorateutl setup renew --ca'
+STATUS=1 run 'quorateutl setup apply' </dev/null
+printed 'give every client its new folder'
+refused 'not confirmed' apply --yes </dev/null
+cp -r "$SETUP/clients/shop" application1
+ln -sfn application1 current
+apply <<<y
+stop_writer
+(. application/env && refused Unknown quoratectl --command-timeout 1s get shop/counter)
+SETUP=$WORK/old-cas refused 'does not know' install node1 1
 
 # Certificate errors
 STATUS=1 run ETCDCTL_ENDPOINTS=
@@ -195,15 +158,15 @@ journalctl() { grep -v revoked "$WORK/10.0.0.1/journal"; }
 run journalctl
 take 'ROCKSDB_LIB_DIR=auto cargo install'
 
-# A restore knows that node3 has moved, although the settings on node1 and node2 don't.
+# A restore knows that node3 has moved.
 quoratectl snapshot save backup.db
 quoratectl del shop/counter
 for n in 1 2 4; do
     ssh root@10.0.0.$n systemctl stop quorate
     cp backup.db 10.0.0.$n/lib
 done
-ssh root@10.0.0.1 quorateutl member restore /var/lib/backup.db --config-file /etc/quorate/quorate.yaml >printed
-printed 'has left the cluster'
+ssh root@10.0.0.1 quorateutl member restore /var/lib/backup.db >printed
+printed 'node3=https://10.0.0.4:2380'
 for n in 2 4; do ssh root@10.0.0.$n "$(grep -e --plan printed)"; done
 for n in 1 2 4; do ssh root@10.0.0.$n systemctl start quorate; done
 await quoratectl endpoint health
@@ -211,11 +174,12 @@ await quoratectl endpoint health
 # A machine is reinstalled while the others are down. It must not create a cluster.
 for n in 1 2 4; do ssh root@10.0.0.$n systemctl stop quorate; done
 rm -r 10.0.0.2/etc/quorate 10.0.0.2/lib/quorate/*
-install node2 2 >printed
-printed 'will not create one'
+refused 'no voter answers' apply
+ssh root@10.0.0.2 systemctl start quorate
 await grep -q 'no member with data responds' 10.0.0.2/journal
 for n in 1 4; do ssh root@10.0.0.$n systemctl start quorate; done
-export ETCDCTL_ENDPOINTS=https://10.0.0.1:2379
+ETCDCTL_ENDPOINTS=https://10.0.0.1:2379 await quoratectl endpoint health
+apply --yes
 
 check_clients() {
     await quoratectl endpoint health

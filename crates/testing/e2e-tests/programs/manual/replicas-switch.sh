@@ -4,17 +4,12 @@ start_cluster
 
 # Add a replica
 provision b1 b2 b3
-take max-learners
-edit "1i $COMMAND" node1 node2 node3 b1 b2 b3
-run 'systemctl restart' node1 node2 node3
-# operations.sh runs the two commands of the setup. These machines have their files already.
-take 'quorateutl setup member'
+allow_standby node1 node2 node3 b1 b2 b3
+for name in node1 node2 node3; do MACHINE=$name systemctl restart; done
 edit '/^quota-backend-bytes:/d; /^initial-cluster-state:/s/new/existing/; 1i replica: true' b1
 poll 'quoratectl member add'
-take 'quorateutl setup installer'
 poll 'sudo -u quorate quorate check' b1
 run 'systemctl start' b1
-poll 'quoratectl member list'
 await at b1 put greeting replica
 
 # Switch sites

@@ -12,11 +12,34 @@ served() {
     (set +o pipefail && openssl s_client -connect "$1" -cert "$ETCDCTL_CERT" -key "$ETCDCTL_KEY" </dev/null 2>/dev/null |
         openssl x509 -noout -serial)
 }
-# Runs the installers that the last command has printed.
-follow_printed() {
-    local lines line
-    mapfile -t lines < <(grep '^  quorateutl setup installer' printed)
-    for line in "${lines[@]}"; do (cd workstation && eval "$line"); done >printed
+apply() { (cd "$WORK/workstation" && quorateutl setup apply "$@"); }
+# describe SCRIPT: edits the description with sed.
+describe() { sed -i -e "$1" "$SETUP/cluster.yaml"; }
+# add_to SECTION LINES: adds indented lines to the description.
+add_to() { describe "/^$1:/r /dev/stdin" <<<"$2"; }
+# Adds the next block of the page, which begins with its section, to the description.
+add_block() {
+    take "$1:"
+    add_to "$1" "$(localize "${COMMAND#*$'\n'}")"
+}
+# Writes as an application until stop_writer. Each put makes a new connection, and none may fail. The folder can be a link.
+start_writer() {
+    rm -f "$WORK/written"
+    (
+        count=0
+        trap - ERR
+        until [ -e "$WORK/written" ]; do
+            (. "$(realpath "$1")/env" && quoratectl put shop/counter "$((count + 1))" >/dev/null) || exit 1
+            count=$((count + 1))
+            sleep 0.1
+        done
+        echo "$count" >"$WORK/last-count"
+    ) &
+    WRITER=$!
+}
+stop_writer() {
+    touch "$WORK/written"
+    wait "$WRITER" || die "a write has failed"
 }
 # is_rejected FOLDER NUMBER …: fails unless these machines reject a client's certificate as revoked.
 is_rejected() {

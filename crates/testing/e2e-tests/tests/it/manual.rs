@@ -407,7 +407,7 @@ fn a_secure_cluster_is_set_up_renewed_and_restored_on_three_hosts() {
         "production",
         "deploy",
         "applications",
-        "membership#Prepare a new machine",
+        "membership#With the production setup",
     ];
     let tls = parts("tls", &["Certificate errors"]);
     let pages = text(&setup)
@@ -446,24 +446,32 @@ fn go_zero_services_stay_listed_when_a_machine_fails() {
 #[prerequisites::needs(namespaces, "openssl", "setpriv")]
 #[test]
 fn the_installer_respects_what_the_operator_has_added() {
-    rehearse_with(&["common", "procedures", "hosts", "workstation", "installer"], "");
+    rehearse_with(
+        &["common", "procedures", "hosts", "workstation", "installer"],
+        &text(&["installer"]),
+    );
 }
 
-/// `scripts/soak` runs more of them, on a cluster that the last release has set up.
+/// Fault: `setup apply` fails a request, goes on after a bad setting, or cannot continue after it was killed.
+#[prerequisites::needs(namespaces, "setpriv", "jq")]
+#[test]
+fn a_description_is_applied_through_mistakes_and_failures() {
+    rehearse_with(&["common", "procedures", "hosts", "workstation", "apply"], "");
+}
+
+/// `scripts/soak` runs them on a cluster that the last release has set up.
 #[prerequisites::needs(namespaces, "setpriv", "jq")]
 #[test]
 fn the_procedures_work_one_after_the_other_on_three_hosts() {
-    let is_full = std::env::var_os("QUORATE_FULL").is_some_and(|value| !value.is_empty());
-    let rarer: &[&str] = if is_full {
-        &["membership#Add a member", "membership#Remove a member"]
-    } else {
-        &[]
-    };
     let between = |page, first, next| parts(page, &[first, next]).swap_remove(1);
     let sections = [
-        text(&["upgrades", "audit", "backup#Continuous backup", "replicas"]),
-        text(rarer),
-        text(&["membership#Replace one member"]),
+        text(&[
+            "upgrades",
+            "audit",
+            "backup#Continuous backup",
+            "replicas#Add a replica",
+        ]),
+        between("membership", "Add a member", "Move a data directory"),
         between("storage-engines", "Change the engine", "In containers"),
         between("tls", "Renew a certificate", "Certificate errors"),
         text(&[
@@ -539,7 +547,10 @@ fn restore_on_start_and_the_script_for_snapshots_work() {
 #[test]
 fn replicas_are_added_and_the_sites_are_switched() {
     let switch = parts("standby", &["Promote the standby"]).swap_remove(0);
-    rehearse("replicas-switch", &(text(&["replicas"]) + &switch));
+    rehearse(
+        "replicas-switch",
+        &(text(&["replicas#Add a replica by hand"]) + &switch),
+    );
 }
 
 #[prerequisites::needs(namespaces, "openssl")]

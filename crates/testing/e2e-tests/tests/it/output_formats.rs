@@ -156,7 +156,6 @@ const TEXTS: &[&str] = &[
     "utl completion bash",
     "utl setup cluster a=a.example",
     "utl setup installer a",
-    "utl setup member b=b.example",
     "utl setup client shop",
     "utl setup renew",
 ];

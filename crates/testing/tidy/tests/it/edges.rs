@@ -324,6 +324,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "restore",
             "restore-prefix",
             "key-file",
+            "document",
             "client",
             "ctl",
             "support",
@@ -499,10 +500,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     // States the rules independently of the code that implements them.
     ("raft-model", &[]),
     ("trace-collector", &["otlp"]),
-    (
-        "e2e-tests",
-        &["linearizability", "support", "test-process", "trace-collector"],
-    ),
+    ("e2e-tests", &["linearizability", "support", "test-process"]),
     // bench: only its relay.
     ("chaos", &["bench", "e2e-tests", "support"]),
     ("compatibility", &["differential", "e2e-tests", "start-diff"]),

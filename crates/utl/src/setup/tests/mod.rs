@@ -1,10 +1,13 @@
 //! Runs the commands on a real directory, and judges the files as members and clients would.
 
+mod description;
 mod provenance;
 mod proxy;
 mod revocation;
 
 use super::authority::{TrustBug, parse};
+use super::revocations::LIST;
+use super::settings::CONFIG;
 use super::*;
 use crate::cli::Command as Tool;
 use std::collections::BTreeMap;
@@ -47,14 +50,57 @@ impl Workstation {
         else {
             panic!("not a setup command");
         };
-        Ok(match execute(&flags, now_secs).map_err(message)? {
-            Output::Text(text) => text,
-            Output::Script(script) => script.text,
-        })
+        Ok(
+            match execute(&flags, &Printer::new(ctl::print::Format::Simple), now_secs).map_err(message)? {
+                Output::Text(text) => text,
+                Output::Script(script) => script.text,
+                Output::Summary(_) => panic!("apply needs machines"),
+            },
+        )
     }
 
     fn read(&self, file: &str) -> String {
         fs::read_to_string(self.path(file)).unwrap()
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::write(self.path(file), text).unwrap();
+    }
+
+    /// Changes the description.
+    fn edit(&self, from: &str, to: &str) {
+        let text = self.read("cluster.yaml");
+        assert!(text.contains(from), "{text}");
+        self.write("cluster.yaml", &text.replacen(from, to, 1));
+    }
+
+    /// Describes a further member, and generates its folder.
+    fn add_member(&self, entry: &str) {
+        self.edit("\nmembers:\n", &format!("\nmembers:\n  {entry}\n"));
+        self.prepare().unwrap();
+    }
+
+    fn prepare(&self) -> Result<(), String> {
+        self.change(|_| ())
+    }
+
+    /// Makes a change as `apply` would, and generates what follows from it.
+    fn change(&self, change: impl FnOnce(&Folder)) -> Result<(), String> {
+        let folder = Folder::open(&self.path("")).unwrap();
+        change(&folder);
+        let validity = Validity {
+            now_secs: NOW,
+            days: 365,
+        };
+        let saved = prepare::run(&folder, validity).and_then(|_| folder.save());
+        saved.map_err(|failure| failure.message.unwrap())
+    }
+
+    fn refuses(&self, line: &str, cause: &str) {
+        let before = self.files();
+        let error = self.run(line).unwrap_err();
+        assert!(error.contains(cause), "{line}: {error}");
+        assert_eq!(self.files(), before, "{line}");
     }
 
     /// Returns whether the holder of a CA file accepts a certificate.
@@ -79,12 +125,10 @@ impl Workstation {
 /// Tries every certificate in every role, after each kind of command.
 fn check_trust() -> Result<(), String> {
     let workstation = Workstation::with(THREE);
-    for line in [
-        "client web --no-user",
-        "member d=10.0.0.4",
-        "member a=10.0.0.5 --replace",
-        "renew",
-    ] {
+    for line in ["client web --no-user", "installer d", "renew"] {
+        if line == "installer d" {
+            workstation.edit("a: 10.0.0.1", "a: 10.0.0.5\n  d: 10.0.0.4");
+        }
         workstation.run(line).unwrap();
         for path in workstation.files().into_keys() {
             let file = path.strip_prefix(workstation.path("")).unwrap().to_str().unwrap();
@@ -129,7 +173,7 @@ seeded_bugs::test_detection!(seeded_bugs_are_found, TrustBug, || check_trust().i
 #[test]
 fn keys_are_private_and_those_of_the_authorities_stay_on_the_workstation() {
     let workstation = Workstation::with(THREE);
-    workstation.run("member d=10.0.0.4").unwrap();
+    workstation.add_member("d: 10.0.0.4");
     let script = workstation.run("installer a").unwrap();
     assert!(script.contains(&workstation.read("members/a/peer.key")));
     for secret in ["ca/ca.key", "ca/peer-ca.key", "clients/root/root.key"].map(|file| workstation.read(file))
@@ -168,21 +212,7 @@ fn a_repeated_command_or_bad_input_changes_nothing() {
         ("client shop", "exists already"),
         ("client ../shop", "invalid name"),
         ("client CA", "cannot be named ca"),
-        ("member a=10.0.0.9", "add --replace"),
-        ("member d=10.0.0.9 --replace", "no member d"),
-        ("member d=10.0.0.9 e=10.0.0.1", "address of a"),
-        ("member d=10.0.0.9 D=10.0.0.8", "given twice"),
-        (
-            "member d=10.0.0.9 e=::ffff:10.0.0.9",
-            "two members have the address",
-        ),
-        ("member 10.0.0.9", "expected NAME=ADDRESS"),
-        ("member d=10.0.0.9 10.0.0.8", "expected NAME=ADDRESS"),
-        ("member d=", "neither"),
-        ("member d=10.0.0.256", "neither"),
-        ("member d=a;b", "neither"),
-        ("member d=0.0.0.0", "other machines reach"),
-        ("member d=https://10.0.0.9:2380", "leave out the scheme"),
+        ("renew --ca shop", "cannot be used with"),
         ("renew shop nobody", "no member or client nobody"),
         ("renew --revoke", "needs the names"),
         ("renew shop nobody --revoke", "no member or client nobody"),
@@ -191,6 +221,19 @@ fn a_repeated_command_or_bad_input_changes_nothing() {
     ] {
         let error = workstation.run(line).unwrap_err();
         assert!(error.contains(cause), "{line}: {error}");
+    }
+    for (machines, cause) in [
+        ("d=10.0.0.9 D=10.0.0.8", "given twice"),
+        ("d=10.0.0.9 e=::ffff:10.0.0.9", "two members have the address"),
+        ("10.0.0.9", "expected NAME=ADDRESS"),
+        ("d=10.0.0.9 10.0.0.8", "expected NAME=ADDRESS"),
+        ("d=", "neither"),
+        ("d=10.0.0.256", "neither"),
+        ("d=a;b", "neither"),
+        ("d=0.0.0.0", "other machines reach"),
+        ("d=https://10.0.0.9:2380", "leave out the scheme"),
+    ] {
+        Workstation(tempfile::tempdir().unwrap()).refuses(&format!("cluster {machines}"), cause);
     }
     let late = workstation.run_at("renew", NOW + 30 * 365 * DAY).unwrap_err();
     assert!(late.contains("do not issue valid certificates"), "{late}");
@@ -224,32 +267,13 @@ fn only_the_first_installers_of_a_new_setup_may_create_the_cluster() {
         [true, true, true, false, false, true, false]
     );
     // More members do not make the first three a minority.
-    workstation
-        .run("member d=10.0.0.4 e=10.0.0.5 f=10.0.0.6")
-        .unwrap();
+    workstation.add_member("d: 10.0.0.4\n  e: 10.0.0.5\n  f: 10.0.0.6");
     assert_eq!(["a", "d"].map(may_create), [false, false]);
     fs::write(workstation.path("records/new-cluster"), format!("{NOW}\n")).unwrap();
     assert_eq!(["a", "d"].map(may_create), [true, false]);
     workstation.downgrade();
     workstation.run("renew").unwrap();
     assert!(!may_create("a"));
-}
-
-/// Fault: a replica becomes a voter by the printed commands or by a restore, or a later member becomes a replica.
-#[test]
-fn a_replica_is_never_taken_for_a_voter() {
-    let workstation = Workstation::with("cluster n1=10.0.0.1");
-    for line in ["member b1=10.1.0.1 --replica", "member b1=10.1.0.2 --replace"] {
-        assert!(!workstation.run(line).unwrap().contains("promote"));
-    }
-    assert!(workstation.run("member n2=10.0.0.2").unwrap().contains("promote"));
-    for (name, is_replica) in [("b1", true), ("n1", false), ("n2", false)] {
-        let config = workstation.read(&format!("members/{name}/quorate.yaml"));
-        let found = ["\nreplica: true\n", "b1=https"].map(|text| config.contains(text));
-        assert_eq!(found, [is_replica; 2], "{config}");
-        assert_eq!(config.contains("quota-backend-bytes"), !is_replica);
-        assert!(config.contains("n1=https://10.0.0.1:2380,n2=https://10.0.0.2:2380"));
-    }
 }
 
 #[test]
@@ -273,78 +297,5 @@ fn a_renewal_keeps_the_addresses_and_the_settings() {
         7,
         "three pairs and their record: {:?}",
         changed.keys()
-    );
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn a_new_member_gets_the_operators_settings_and_all_others_learn_of_it() {
-    let workstation = Workstation::with(THREE);
-    let edited = format!(
-        "\u{feff}{}max-learners: 4 # mine\n",
-        workstation.read("members/007/quorate.yaml")
-    );
-    fs::write(
-        workstation.path("members/007/quorate.yaml"),
-        edited.replace('\n', "\r\n"),
-    )
-    .unwrap();
-    workstation.run("member true=D.example.,10.0.0.4").unwrap();
-    for (name, joins) in [("007", false), ("a", false), ("root", false), ("true", true)] {
-        let flag = format!(
-            "--config-file={}",
-            workstation
-                .path(&format!("members/{name}/quorate.yaml"))
-                .display()
-        );
-        let Ok(config::command_line::Request::Run(config)) = config::command_line::parse([flag], []) else {
-            panic!("not a configuration");
-        };
-        assert_eq!((&*config.name, config.join), (name, joins));
-        assert_eq!(
-            config.initial_cluster,
-            "007=https://[fd00::3]:2380,a=https://10.0.0.1:2380,root=https://b.example:2380,true=https://d.example:2380"
-        );
-    }
-    assert!(
-        workstation
-            .read("members/true/quorate.yaml")
-            .ends_with("max-learners: 4 # mine\n")
-    );
-
-    fs::rename(workstation.path("clients/shop"), workstation.path("moved")).unwrap();
-    let script = ". \"$1\" && cat \"$ETCDCTL_KEY\" >/dev/null && echo \"$ETCDCTL_ENDPOINTS\"";
-    for (shell, file) in [("bash", "moved/env"), ("sh", "clients/root/env")] {
-        let mut command = std::process::Command::new(shell);
-        let output = command
-            .args(["-c", script, shell])
-            .arg(workstation.path(file))
-            .output()
-            .unwrap();
-        assert!(
-            output.stdout.ends_with(b":2379,https://d.example:2379\n"),
-            "{output:?}"
-        );
-    }
-}
-
-#[test]
-fn a_new_member_gets_the_files_that_its_settings_name() {
-    let workstation = Workstation::with("cluster a=10.0.0.1");
-    let backup = "backup:\n  destination: file:///b\n  encryption-key-file: /etc/quorate/backup.key\n";
-    let config = workstation.read("members/a/quorate.yaml") + backup;
-    for (file, text) in [
-        ("quorate.yaml", &*config),
-        ("backup.key", "secret"),
-        ("notes", ""),
-    ] {
-        fs::write(workstation.path("members/a").join(file), text).unwrap();
-    }
-    workstation.run("member b=10.0.0.2").unwrap();
-    assert_eq!(workstation.read("members/b/backup.key"), "secret");
-    assert!(!workstation.path("members/b/notes").exists());
-    assert_ne!(
-        workstation.read("members/b/peer.key"),
-        workstation.read("members/a/peer.key")
     );
 }

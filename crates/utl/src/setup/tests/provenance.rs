@@ -2,19 +2,7 @@
 
 use super::*;
 use crate::setup::authority::parse_all;
-
-impl Workstation {
-    fn refuses(&self, line: &str, cause: &str) {
-        let before = self.files();
-        let error = self.run(line).unwrap_err();
-        assert!(error.contains(cause), "{line}: {error}");
-        assert_eq!(self.files(), before, "{line}");
-    }
-
-    fn write(&self, file: &str, text: &str) {
-        fs::write(self.path(file), text).unwrap();
-    }
-}
+use crate::setup::replacement::{ReplacementBug, Stage};
 
 #[test]
 fn no_file_of_another_ca_is_overwritten() {
@@ -27,7 +15,7 @@ fn no_file_of_another_ca_is_overwritten() {
         "ca.pem",
         "peer-ca.pem",
     ];
-    let members = files.map(|file| (format!("members/a/{file}"), "member a=10.0.0.9 --replace"));
+    let members = files.map(|file| (format!("members/a/{file}"), "renew a"));
     let clients =
         ["shop.pem", "shop.key", "ca.pem"].map(|file| (format!("clients/shop/{file}"), "renew shop"));
     for has_records in [true, false] {
@@ -59,70 +47,86 @@ fn no_certificate_is_issued_that_the_members_would_reject() {
     for file in ["members/a/ca.pem", "members/a/server.pem", "members/a/server.key"] {
         workstation.write(file, &company.read(file));
     }
-    for line in ["client web", "member d=10.0.0.4", "renew 007"] {
+    for line in ["client web", "renew 007"] {
         workstation.refuses(line, "not issued by this setup");
     }
+    workstation.refuses("renew --ca", "from your own CA");
     workstation.run("installer a").unwrap();
+    workstation.edit("\nmembers:\n", "\nmembers:\n  d: 10.0.0.4\n");
+    workstation.refuses("installer d", "not issued by this setup");
 }
 
-/// Machines get their folders one at a time, so the files before and after each step must accept each other.
-#[test]
-fn each_step_of_a_ca_replacement_works_with_the_one_before() {
-    let (workstation, next) = (
-        Workstation::with(THREE),
-        Workstation::with("cluster unused=127.0.0.1"),
-    );
-    workstation.downgrade();
-    let set = |extension: &str, sources: &[&BTreeMap<PathBuf, String>]| {
-        for file in ["ca/ca", "ca/peer-ca"].map(|name| format!("{name}.{extension}")) {
-            let texts = sources.iter().flat_map(|files| files.iter());
-            let texts = texts
-                .filter(|(path, _)| path.ends_with(&file))
-                .map(|(_, text)| &**text);
-            workstation.write(&file, &String::from_iter(texts));
+/// Machines get their folders one at a time, so the files before and after each stage must accept each other. Applications get
+/// theirs only once, during the second stage.
+fn check_replacement(has_old_keys: bool) -> Result<(), String> {
+    let workstation = Workstation::with(THREE);
+    let mut states = vec![workstation.files()];
+    if !has_old_keys {
+        for file in ["ca/ca.key", "ca/peer-ca.key"] {
+            fs::remove_file(workstation.path(file)).unwrap();
         }
+        workstation.refuses("renew", "ca.key is missing");
+    }
+    workstation.run("renew --ca")?;
+    workstation.refuses("renew --ca", "being replaced already");
+    states.push(workstation.files());
+    for stage in [Stage::Clients, Stage::Servers, Stage::Finish] {
+        workstation.change(|folder| replacement::set_stage(folder, stage))?;
+        states.push(workstation.files());
+    }
+    let accepts = |(verifier, ca): (usize, &str), (holder, certificate): (usize, &str)| {
+        let trusted = parse_all(&states[verifier][&workstation.path(ca)]).unwrap();
+        let roots = TrustedRoots::new(trusted.into_iter().map(|ca| ca.certificate).collect());
+        let certificate = parse(&states[holder][&workstation.path(certificate)]).unwrap();
+        roots
+            .verify(&certificate, &[], Purpose::Client, Date(NOW))
+            .is_ok()
     };
-    let renew = || {
-        let before = workstation.files();
-        workstation.run("renew").unwrap();
-        let states = [before, workstation.files()];
-        for (ca, certificate) in [
-            ("members/a/ca.pem", "clients/shop/shop.pem"),
-            ("clients/shop/ca.pem", "members/a/server.pem"),
-            ("members/a/peer-ca.pem", "members/007/peer.pem"),
-        ] {
-            for (verifier, holder) in [(0, 1), (1, 0), (1, 1)] {
-                let trusted = parse_all(&states[verifier][&workstation.path(ca)]).unwrap();
-                let roots = TrustedRoots::new(trusted.into_iter().map(|ca| ca.certificate).collect());
-                let certificate = parse(&states[holder][&workstation.path(certificate)]).unwrap();
-                roots
-                    .verify(&certificate, &[], Purpose::Client, Date(NOW))
-                    .unwrap();
-            }
+    let meet = |member: usize, client: usize| {
+        accepts((member, "members/a/ca.pem"), (client, "clients/shop/shop.pem"))
+            && accepts((client, "clients/shop/ca.pem"), (member, "members/a/server.pem"))
+    };
+    for new in 1..states.len() {
+        let are_peers = |one, other| accepts((one, "members/a/peer-ca.pem"), (other, "members/007/peer.pem"));
+        let has_own = [(new - 1, new), (new, new - 1), (new, new)]
+            .iter()
+            .all(|(a, b)| are_peers(*a, *b) && meet(*a, *b));
+        if !has_own || !meet(new, if new <= 2 { 0 } else { 2 }) {
+            return Err(format!("stage {new} breaks connections"));
         }
-    };
-    let (old, new) = (workstation.files(), next.files());
+    }
+    assert!(!meet(4, 0) && !accepts((4, "members/a/peer-ca.pem"), (0, "members/007/peer.pem")));
+    assert!(!workstation.path("ca/next").exists());
+    assert_eq!(parse_all(&workstation.read("ca/ca.pem")).unwrap().len(), 1);
+    workstation.run("renew").map(drop)
+}
 
-    set("pem", &[&old, &new]);
-    set("key", &[&new]);
-    workstation.refuses("renew", "lacks the CA that would sign");
-    set("key", &[&old]);
-    renew();
-    set("key", &[&new]);
-    set("pem", &[&new]);
-    workstation.refuses("renew", "lacks the CA that has issued");
-    set("pem", &[&old, &new]);
-    renew();
-    set("pem", &[&new]);
-    renew();
-    assert_eq!(workstation.read("members/a/ca.pem"), next.read("ca/ca.pem"));
-    // All that version 0.5 has issued is worthless now.
-    assert!(
-        !workstation
-            .run("renew shop --revoke")
-            .unwrap()
-            .contains("Warning")
+#[test]
+fn each_stage_of_a_ca_replacement_works_with_the_one_before() {
+    assert_eq!([true, false].map(check_replacement), [Ok(()), Ok(())]);
+}
+
+seeded_bugs::test_detection!(seeded_bugs_are_found, ReplacementBug, || check_replacement(true)
+    .is_err());
+
+#[test]
+fn a_further_ca_stays_trusted_through_a_replacement() {
+    let (company, workstation) = (Workstation::with(THREE), Workstation::with(THREE));
+    workstation.write(
+        "ca/ca.pem",
+        &(workstation.read("ca/ca.pem") + &company.read("ca/ca.pem")),
     );
+    workstation.run("renew --ca").unwrap();
+    for stage in [Stage::Clients, Stage::Servers, Stage::Finish] {
+        workstation
+            .change(|folder| replacement::set_stage(folder, stage))
+            .unwrap();
+        assert!(
+            workstation
+                .read("members/a/ca.pem")
+                .contains(&company.read("ca/ca.pem"))
+        );
+    }
 }
 
 #[test]
@@ -130,16 +134,14 @@ fn a_ca_that_expires_within_a_year_gets_a_warning_and_an_expired_one_can_be_repl
     let workstation = Workstation::with(THREE);
     let warns = |line, days| {
         let text = workstation.run_at(line, NOW + days * DAY).unwrap();
-        text.contains("Replace the CAs")
+        text.contains("the CA expires")
     };
     assert!(!warns("renew", 18 * 365) && warns("renew --days 1000", 18 * 365));
-    for line in ["renew --days 1", "client web", "member d=10.0.0.4"] {
+    for line in ["renew --days 1", "client web"] {
         assert!(warns(line, 20 * 365 - 100), "{line}");
     }
-    let next = Workstation(tempfile::tempdir().unwrap());
-    next.run_at(THREE, NOW + 21 * 365 * DAY).unwrap();
-    for file in ["ca/ca.pem", "ca/ca.key", "ca/peer-ca.pem", "ca/peer-ca.key"] {
-        workstation.write(file, &next.read(file));
-    }
+    let late = NOW + 21 * 365 * DAY;
+    workstation.run_at("renew --ca", late).unwrap();
+    assert!(workstation.accepts("members/a/ca.pem", "clients/web/web.pem", Purpose::Client, late));
     assert!(!warns("renew", 21 * 365));
 }

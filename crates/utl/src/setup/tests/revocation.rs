@@ -20,13 +20,14 @@ impl Workstation {
     /// Removes what version 0.5 did not write.
     pub(super) fn downgrade(&self) {
         fs::remove_dir_all(self.path(RECORDS)).unwrap();
+        fs::remove_file(self.path("cluster.yaml")).unwrap();
         for (path, text) in self.files() {
             if path.ends_with(LIST) {
                 fs::remove_file(path).unwrap();
             } else if path.ends_with(CONFIG) {
                 let lines = text
                     .split_inclusive('\n')
-                    .filter(|line| !line.contains("crl-file"));
+                    .filter(|line| !line.contains("crl-file") && !line.starts_with('#'));
                 fs::write(path, String::from_iter(lines)).unwrap();
             }
         }
@@ -40,7 +41,7 @@ fn check_stories() -> Result<(), String> {
         "renew",
         "renew shop --revoke",
         "renew a --revoke",
-        "member a=10.0.0.9 --replace",
+        "move a",
         "delete and create shop",
         "restore the folder of b",
     ];
@@ -64,9 +65,13 @@ fn check_stories() -> Result<(), String> {
                 .filter(|(name, _)| step == format!("renew {name} --revoke"));
             expected.extend(revoked.map(|(_, serial)| serial.clone()));
             match step {
+                "move a" => {
+                    workstation.edit("a: 10.0.0.1", "a: 10.0.0.11");
+                    workstation.prepare()?;
+                }
                 "delete and create shop" => {
                     fs::remove_dir_all(workstation.path("clients/shop")).unwrap();
-                    assert!(workstation.run("client shop")?.contains("is still valid"));
+                    workstation.prepare()?;
                 }
                 "restore the folder of b" => backup
                     .iter()
@@ -92,6 +97,10 @@ seeded_bugs::test_detection!(seeded_bugs_are_found, RevocationBug, || check_stor
 fn a_deleted_application_is_revoked_without_a_successor() {
     let workstation = Workstation::with(THREE);
     let serial = workstation.serial("clients/shop/shop.pem");
+    workstation.edit("shop: {write: [shop/]}", "");
+    fs::remove_dir_all(workstation.path("clients/shop")).unwrap();
+    assert!(workstation.run("client shop").unwrap().contains("is still valid"));
+    let second = workstation.serial("clients/shop/shop.pem");
     fs::remove_dir_all(workstation.path("clients/shop")).unwrap();
     let text = workstation.run("renew shop --revoke").unwrap();
     assert!(
@@ -99,7 +108,7 @@ fn a_deleted_application_is_revoked_without_a_successor() {
         "{text}"
     );
     assert!(!workstation.path("clients/shop").exists());
-    assert_eq!(workstation.installed_list("a").unwrap(), [serial].into());
+    assert_eq!(workstation.installed_list("a").unwrap(), [serial, second].into());
     assert!(!workstation.run("client shop").unwrap().contains("Warning"));
 }
 
@@ -112,7 +121,6 @@ fn a_setup_without_records_says_what_it_cannot_revoke() {
     );
     workstation.run("renew shop").unwrap();
     workstation.downgrade();
-    assert!(!workstation.run("installer a").unwrap().contains("X509 CRL"));
     let current = workstation.serial("clients/shop/shop.pem");
 
     assert!(
@@ -148,9 +156,9 @@ fn a_list_that_would_have_no_effect_or_lose_entries_is_refused() {
 
     for (file, from, to, cause) in [
         (
-            "members/root/quorate.yaml",
-            LIST,
-            "mine.crl",
+            "cluster.yaml",
+            "\nsettings:\n",
+            "\nsettings:\n  peer-transport-security: {crl-file: /etc/quorate/mine.crl}\n",
             "a crl-file of your own",
         ),
         ("records/revocations.crl", "-----END", "", "is damaged"),
