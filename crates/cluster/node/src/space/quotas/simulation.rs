@@ -319,8 +319,10 @@ fn a_full_store_recovers(rng: &mut StdRng) -> Outcome {
             Some(2000),
         );
     }
+    // More live keys would leave a full store too little history to be worth a compaction.
+    let pods = if is_full_of_keys { 1 } else { 5 };
     while member.store.sizes().in_use < STORE_BYTES {
-        member.write(format!("/pods/{}", rng.random_range(0..5)).into(), Some(2000));
+        member.write(format!("/pods/{}", rng.random_range(0..pods)).into(), Some(2000));
     }
     for _ in 0..100 {
         if let Some(target) = compactor
