@@ -194,7 +194,10 @@ async fn connect(context: &Context) -> Result<client::Client> {
 }
 
 async fn keep_alive(context: &Context, id: i64, once: bool) -> Result {
-    let client = connect(context).await?;
+    let client = match once && context.timeout_given {
+        true => context.client().await.map_err(Failure::into_connection)?,
+        false => connect(context).await?,
+    };
     if once {
         let response = client.keep_alive_once(id).await.map_err(Failure::of_connection)?;
         if response.ttl <= 0 {

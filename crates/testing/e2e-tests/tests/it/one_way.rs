@@ -134,7 +134,8 @@ async fn a_member_that_cannot_call_etcd_is_not_ready() {
     expect_output(&cluster, 1, &renew, "keepalived").await;
 
     network.refuse_new();
-    assert!(!quoratectl(&[cluster.members[1].endpoint()]).run(&renew, "").0);
+    let limited = [&renew[..], &["--command-timeout=10s"]].concat();
+    assert!(!quoratectl(&[cluster.members[1].endpoint()]).run(&limited, "").0);
     expect_readiness(&cluster, 1, UNREADY).await;
     cluster.members[1]
         .wait_for_log("cannot connect to the leader; refusing requests")
