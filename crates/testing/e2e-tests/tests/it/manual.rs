@@ -218,6 +218,10 @@ fn the_quick_start_works() {
                 "eventually quoratectl put ready yes >/dev/null; {}",
             ),
             ("quoratectl endpoint health", "fails {}"),
+            (
+                "quorate --data-dir",
+                "{} 2>alone &\neventually grep -q 'serving client traffic' alone >/dev/null; kill $!",
+            ),
         ],
     );
 }
