@@ -148,6 +148,8 @@ const WITH_RIVALS: &[&str] = &[
 /// The output is that of the job.
 const JOBS: &[&str] = &["ctl lock lock true", "ctl register key value true"];
 
+const APPLY: &str = "utl setup apply --dry-run";
+
 const TEXTS: &[&str] = &[
     "ctl completion bash",
     "ctl options",
@@ -199,6 +201,7 @@ fn every_command_is_listed() {
         WITH_RIVALS,
         JOBS,
         TEXTS,
+        &[APPLY],
     ];
     let lines = Vec::from_iter(
         lists
@@ -243,6 +246,28 @@ fn texts_refuse_the_flag_and_ignore_the_variable() {
     };
     assert!(script("json").status.success());
     assert_eq!(script("json"), script(""));
+}
+
+/// Fault: a script gets no report when a machine cannot be reached.
+#[prerequisites::needs(namespaces)]
+#[test]
+fn setup_apply_prints_json_or_refuses() {
+    let dir = tempfile::tempdir().unwrap();
+    let run = |args: &str| {
+        let mut command = Command::new("unshare");
+        command.arg("--net").arg(program("utl").get_program());
+        command.current_dir(&dir).args(args.split(' ').skip(1));
+        command.output().unwrap()
+    };
+    assert!(run("utl setup cluster a=10.0.0.1").status.success());
+    let output = run(&format!("{APPLY} -w=json"));
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(report["members"][0]["reachable"], false, "{output:?}");
+    let output = run(&format!("{APPLY} -w=protobuf"));
+    assert!(
+        output.status.code() == REFUSED && output.stdout.is_empty(),
+        "{output:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
