@@ -29,18 +29,6 @@ pub fn reports_split_brain(error: &str) -> bool {
     error.starts_with(SPLIT_BRAIN)
 }
 
-const CORRUPT: &str = " is corrupt: ";
-
-/// Returns the error in the status of a member whose store or log is damaged.
-pub fn corruption(part: &str, reason: &str) -> String {
-    format!("the {part}{CORRUPT}{reason}")
-}
-
-/// Returns whether a text has an error of [`corruption`].
-pub fn reports_corruption(text: &str) -> bool {
-    text.contains(CORRUPT)
-}
-
 const ALARM: &str = "alarm:";
 
 /// Returns the error in a status for an alarm. etcd prints it in protobuf's text format.
@@ -133,13 +121,6 @@ mod tests {
             read("the snapshot has another history than this member"),
             (false, false)
         );
-    }
-
-    #[test]
-    fn the_format_of_corruption_is_the_released_one() {
-        let released = "the store is corrupt: bad block";
-        assert_eq!(corruption("store", "bad block"), released);
-        assert!(reports_corruption(released) && !reports_corruption("etcdserver: corrupt cluster"));
     }
 
     #[test]

@@ -2,8 +2,9 @@
 
 use super::console::{columns, padded, printable, time};
 use crate::go;
+use client::pb::quorate::console::v1::finding::Kind;
 use client::pb::quorate::console::v1::problem::Severity;
-use client::pb::quorate::console::v1::{MemberOverview, MemberStatus, OverviewResponse, Problem};
+use client::pb::quorate::console::v1::{MemberOverview, MemberStatus, OverviewResponse};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
@@ -70,11 +71,9 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
         };
         let lacks_leader = now.leader == 0 && (is_critical(0) || is_critical(member.id) || !is_critical(own));
         // One that only this member lacks is reported by the member itself.
-        let lacks_leader = lacks_leader
-            || now
-                .problems
-                .iter()
-                .any(|problem| console::reports_no_leader(problem, &member.name));
+        let health = now.health.iter().filter(|health| health.member == member.id);
+        let mut findings = health.flat_map(|health| &health.findings);
+        let lacks_leader = lacks_leader || findings.any(|finding| finding.kind() == Kind::NoLeader);
         rows.push(row(
             member,
             (!lacks_leader).then_some(now.leader),
@@ -102,7 +101,7 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
         .members
         .iter()
         .filter(|member| member.status.is_none() && !member.runs_etcd)
-        .filter(|member| !now.problems.iter().any(|problem| reports(problem, member)))
+        .filter(|member| !now.problems.iter().any(|problem| problem.member == member.id))
     {
         let _ = writeln!(
             out,
@@ -123,11 +122,6 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
         }
     }
     out
-}
-
-/// Returns whether a problem already says that a member is missing, possibly as one of several symptoms.
-fn reports(problem: &Problem, member: &MemberOverview) -> bool {
-    problem.member == member.id || console::quotes_member(problem, &name(member))
 }
 
 /// Returns the state of the continuous backup, if there is one.

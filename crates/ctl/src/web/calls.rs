@@ -62,7 +62,7 @@ pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Re
         "console/leased-keys" => unary!(leased_keys),
         "console/load" => unary!(load),
         "console/locks" => unary!(locks),
-        "console/overview" => overview(client, codec, body).await?,
+        "console/overview" => unary!(overview),
         "console/owners" => unary!(owners),
         "console/search" => stream!(search),
         "console/sizes" => {
@@ -86,25 +86,4 @@ pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Re
             ));
         }
     })
-}
-
-/// Returns the overview, with the fields that its struct does not have.
-async fn overview(client: &Client, codec: &Codec, body: &[u8]) -> Result<Reply, CallError> {
-    /// The overview is more important than charts and links.
-    const EXTENSION_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
-    let request: client::pb::quorate::console::v1::OverviewRequest = codec.parse(body)?;
-    let extension = client.overview_extension(request);
-    let (overview, extension) = tokio::join!(
-        client.overview(request),
-        tokio::time::timeout(EXTENSION_TIMEOUT, extension)
-    );
-    let mut overview = codec.print(&overview?)?;
-    if let Ok(Ok(extension)) = extension
-        && let serde_json::Value::Object(fields) = codec.print(&extension)?
-    {
-        for (name, value) in fields {
-            overview[name] = value;
-        }
-    }
-    Ok(Reply::Whole(overview.to_string()))
 }

@@ -32,8 +32,7 @@ pub use matching::matcher::{InvalidPattern, Matcher};
 #[doc(hidden)]
 pub use problems::causes::shown_problems;
 #[doc(hidden)]
-pub use problems::legacy::{quotes_member, reports_no_leader};
-pub use problems::{describe_expiry, expires_soon, kinds_in_status, problems, problems_with_health};
+pub use problems::{describe_expiry, expires_soon, kinds_in_status, problems};
 pub use queries::diff::{Diff, DiffSlice};
 pub use queries::history::{ChangeForm, History, HistorySlice};
 pub use queries::search::{Search, SearchSlice};

@@ -1,8 +1,8 @@
 //! State of other parts of the member, read from their metrics.
 
-use console::pb::{BackupStatus, Certificate};
-use prometheus::proto::{Metric, MetricFamily};
-use timeline::Latency;
+use console::pb::{BackupStatus, Certificate, Latencies};
+use prometheus::proto::{Histogram, Metric, MetricFamily};
+use std::collections::BTreeMap;
 
 const FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
 /// An fsync of the log that takes longer is an event. A bound of the histogram.
@@ -17,7 +17,8 @@ pub(crate) struct Gauges {
     pub(crate) certificates: Vec<Certificate>,
     /// Slow fsyncs of the log since the start.
     pub(crate) slow_syncs: u64,
-    pub(crate) latencies: Vec<Latency>,
+    pub(crate) fsyncs: Option<Latencies>,
+    pub(crate) round_trips: BTreeMap<u64, Latencies>,
 }
 
 impl Gauges {
@@ -37,7 +38,8 @@ impl Gauges {
             backup: backup(families),
             certificates: certificates(families),
             slow_syncs: slow_syncs.unwrap_or(0),
-            latencies: latencies(families),
+            fsyncs: series(families, FSYNC).first().map(fsyncs),
+            round_trips: round_trips(families),
         }
     }
 }
@@ -51,31 +53,42 @@ fn value(metric: &Metric) -> f64 {
     metric.get_gauge().get_value()
 }
 
-fn latencies(families: &[MetricFamily]) -> Vec<Latency> {
-    let fsyncs = series(families, FSYNC).iter().map(|metric| {
-        let histogram = metric.get_histogram();
-        let count = histogram.get_sample_count();
-        // The bounds of the metric are those of `Latency`, but its counts are cumulative.
-        let totals = histogram
-            .get_bucket()
-            .iter()
-            .map(|bucket| bucket.cumulative_count());
-        let mut before = 0;
-        let bucket = |total: u64| total.saturating_sub(std::mem::replace(&mut before, total));
-        let buckets: Vec<u64> = totals.chain([count]).map(bucket).collect();
-        Latency::fsync(count, histogram.get_sample_sum(), &buckets)
-    });
-    let round_trips = series(families, "etcd_network_peer_round_trip_time_seconds").iter();
-    let round_trips = round_trips.filter_map(|metric| {
+fn totals(histogram: &Histogram) -> Latencies {
+    Latencies {
+        count: histogram.get_sample_count() as i64,
+        total_us: (histogram.get_sample_sum() * 1e6).round() as i64,
+        buckets: Vec::new(),
+    }
+}
+
+fn fsyncs(metric: &Metric) -> Latencies {
+    let histogram = metric.get_histogram();
+    // The bounds of the metric are those of `Latencies`, but its counts are cumulative.
+    let cumulative = histogram
+        .get_bucket()
+        .iter()
+        .map(|bucket| bucket.cumulative_count());
+    let mut before = 0;
+    let bucket = |total: u64| total.saturating_sub(std::mem::replace(&mut before, total)) as i64;
+    Latencies {
+        buckets: cumulative
+            .chain([histogram.get_sample_count()])
+            .map(bucket)
+            .collect(),
+        ..totals(histogram)
+    }
+}
+
+fn round_trips(families: &[MetricFamily]) -> BTreeMap<u64, Latencies> {
+    let metrics = series(families, "etcd_network_peer_round_trip_time_seconds").iter();
+    let round_trips = metrics.filter_map(|metric| {
         let to = metric.get_label().iter().find(|label| label.name() == "To")?;
-        let (to, histogram) = (u64::from_str_radix(to.value(), 16).ok()?, metric.get_histogram());
-        Some(Latency::round_trip(
-            to,
-            histogram.get_sample_count(),
-            histogram.get_sample_sum(),
+        Some((
+            u64::from_str_radix(to.value(), 16).ok()?,
+            totals(metric.get_histogram()),
         ))
     });
-    fsyncs.chain(round_trips).collect()
+    round_trips.collect()
 }
 
 fn backup(families: &[MetricFamily]) -> Option<BackupStatus> {
@@ -147,7 +160,11 @@ mod tests {
             problem: String::new(),
         };
         assert_eq!((gauges.backup, gauges.slow_syncs), (Some(expected), 2));
-        let buckets = [1, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 0, 0, 0, 1];
-        assert_eq!(gauges.latencies, [Latency::fsync(4, 61.101, &buckets)]);
+        let fsyncs = Latencies {
+            count: 4,
+            total_us: 61_101_000,
+            buckets: vec![1, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 0, 0, 0, 1],
+        };
+        assert_eq!(gauges.fsyncs, Some(fsyncs));
     }
 }

@@ -18,8 +18,8 @@
 //! Each member has its own queue of typed events (`model::MemberEvent`), which outlasts a restart for a repair. The monitor
 //! empties it every second. The other members get these events with the status.
 //!
-//! Only administrators may see events about rejected clients, but version 0.4 shows every event of a status to all users.
-//! So those events never enter a status. Members ask each other for them with a separate call.
+//! Only administrators may see events about rejected clients. Those events never enter a status. Members
+//! ask each other for them with a separate call.
 
 mod client_certificates;
 mod client_metrics;
@@ -33,7 +33,6 @@ mod services;
 mod status;
 mod system;
 
-#[doc(hidden)]
 pub use {
     client_certificates::{CertificateUse, ClientCertificates},
     health::alone::lone_member_warning,

@@ -4,7 +4,7 @@ use crate::gauges::Gauges;
 use crate::monitor::Monitor;
 use crate::system::time_ms;
 use attribution::pb::RejectedClient;
-use console::pb::{Change, ClientLoad, MemberSample, RevisionTime};
+use console::pb::{Change, ClientLoad, RevisionTime};
 use timeline::{Changes, Event, Events, MemberSeries, RecentEvents, RevisionTimes, Series};
 
 #[derive(Default)]
@@ -38,11 +38,6 @@ impl Monitor {
     /// Returns the clients that this member has rejected lately, for the timelines of the others.
     pub fn rejected_clients(&self) -> Vec<RejectedClient> {
         self.recorded.lock().own_events.rejected_clients(time_ms())
-    }
-
-    /// Returns the samples of each member after a time.
-    pub fn member_samples(&self, after_ms: i64) -> Vec<MemberSample> {
-        self.recorded.lock().member_series.after(after_ms)
     }
 
     /// Returns the time of a revision and its possible error, in milliseconds.

@@ -5,8 +5,7 @@ use crate::monitor::{Monitor, Peers};
 use crate::system::{disk, resident_bytes, time_ms};
 use console::pb::finding::Kind;
 use console::pb::{
-    MemberHealth, MemberOverview, MemberStatus, OverviewExtension, OverviewRequest, OverviewResponse,
-    ReplicaStatus,
+    Finding, MemberHealth, MemberOverview, MemberStatus, OverviewRequest, OverviewResponse, ReplicaStatus,
 };
 use futures::future::join_all;
 use model::pb::etcdserverpb::Member;
@@ -21,13 +20,13 @@ pub(crate) const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 const CURRENT_LAG_MAX: u64 = 1000;
 
 impl Monitor {
-    /// Returns the state of the cluster, with the fields that its struct does not have. `audience` is called after the other
-    /// members have responded, because a role can be revoked meanwhile.
+    /// Returns the state of the cluster. `audience` is called after the other members have responded, because a role can be
+    /// revoked meanwhile.
     pub async fn overview(
         &self,
         request: &OverviewRequest,
         audience: impl FnOnce() -> Audience,
-    ) -> mvcc::Result<(OverviewResponse, OverviewExtension)> {
+    ) -> mvcc::Result<OverviewResponse> {
         overview(self, request, audience).await
     }
 
@@ -41,20 +40,20 @@ async fn overview(
     monitor: &Monitor,
     request: &OverviewRequest,
     audience: impl FnOnce() -> Audience,
-) -> mvcc::Result<(OverviewResponse, OverviewExtension)> {
+) -> mvcc::Result<OverviewResponse> {
     let node = &monitor.node;
     let cluster = node.cluster();
-    let (mut members, health) = tokio::join!(members(monitor, request.local), health(monitor, request.local));
-    let mut extension = OverviewExtension::default();
-    extension.health = health;
-    extension.replicas = members.iter().filter_map(replica_status).collect();
+    let (mut members, mut health) =
+        tokio::join!(members(monitor, request.local), health(monitor, request.local));
+    let replicas = members.iter().filter_map(replica_status).collect();
     let audience = audience();
     if audience != Audience::Administrator {
-        extension.health.iter_mut().for_each(reports::redact);
+        health.iter_mut().for_each(reports::redact);
     }
     for status in members.iter_mut().filter_map(|member| member.status.as_mut()) {
         status.recent_events.clear();
-        timeline::Latency::remove_all(status);
+        status.fsyncs = None;
+        status.round_trips.clear();
         if audience != Audience::Administrator {
             status.clients.clear();
         }
@@ -77,16 +76,20 @@ async fn overview(
         time_ms: time_ms(),
         samples: Vec::new(),
         events: Vec::new(),
+        member_samples: Vec::new(),
+        replicas,
+        health,
     };
     if !request.local {
-        overview.problems = console::problems_with_health(&overview, &extension.health);
+        overview.problems = console::problems(&overview);
     }
     if request.with_timeline {
         let recorded = monitor.recorded.lock();
         overview.samples = recorded.series.after(request.samples_after_ms);
+        overview.member_samples = recorded.member_series.after(request.samples_after_ms);
         overview.events = recorded.events.visible_to(audience);
     }
-    Ok((overview, extension))
+    Ok(overview)
 }
 
 /// Returns the other members that run Quorate.
@@ -134,10 +137,12 @@ pub(crate) async fn rejections(monitor: &Monitor) -> Vec<Event> {
 }
 
 fn replica_status(member: &MemberOverview) -> Option<ReplicaStatus> {
-    let (status, mut replica) = (member.status.as_ref()?, ReplicaStatus::default());
-    replica.lag_us = timeline::Latency::replica_lag_us(status)?;
-    (replica.member, replica.lag_entries) = (member.id, status.lag);
-    Some(replica)
+    let status = member.status.as_ref()?;
+    Some(ReplicaStatus {
+        member: member.id,
+        lag_us: status.replica_lag_us?,
+        lag_entries: status.lag,
+    })
 }
 
 /// Returns all members with their status, or with `local` only this one.
@@ -177,8 +182,8 @@ async fn fetch(others: Option<&dyn Peers>, member: MemberId) -> Result<MemberSta
 
 fn describe(member: Member, status: Result<MemberStatus, String>, runs_etcd: bool) -> MemberOverview {
     let (status, error) = match status {
-        Ok(mut status) => {
-            let error = timeline::take_faults(&mut status);
+        Ok(status) => {
+            let error = Vec::from_iter(status.faults.iter().map(|fault| &*fault.detail)).join("; ");
             (Some(status), error)
         }
         Err(error) => (None, error),
@@ -211,6 +216,7 @@ pub(crate) fn with_disk(monitor: &Monitor, disk: Option<(i64, i64)>) -> MemberSt
     // Fails only for callers without permission.
     let status = node.status(&node.root()).unwrap_or_default();
     let (disk_free_bytes, disk_total_bytes) = disk.unwrap_or_default();
+    let findings = node.findings();
     let mut member = MemberStatus {
         version: status.version,
         quorate_version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -232,14 +238,11 @@ pub(crate) fn with_disk(monitor: &Monitor, disk: Option<(i64, i64)>) -> MemberSt
         uptime_us: monitor.options.started.elapsed().as_micros() as i64,
         calls: monitor.frontend.calls(),
         leadership: node.leadership(),
+        replica_lag_us: node.replica_lag().map(|lag| lag.as_micros() as i64),
+        faults: faults(&findings),
         ..Default::default()
     };
     add_recorded(monitor, &mut member);
-    if let Some(lag) = node.replica_lag() {
-        timeline::Latency::replica_lag(lag.as_secs_f64()).add_to(&mut member);
-    }
-    let findings = node.findings();
-    timeline::add_faults(&findings, time_ms(), &mut member);
     // The recorded metrics are seconds old, and after a start they would deny that there is a backup.
     if let Some((revision, time)) = node.backup_restorable() {
         let backup = member.backup.get_or_insert_default();
@@ -254,23 +257,52 @@ pub(crate) fn with_disk(monitor: &Monitor, disk: Option<(i64, i64)>) -> MemberSt
     member
 }
 
+/// Returns those findings that an overview does not show otherwise.
+fn faults(findings: &[Finding]) -> Vec<Finding> {
+    let shown = [
+        Kind::NoLeader,
+        Kind::StoreFull,
+        Kind::DataDiffers,
+        Kind::BackupBehind,
+    ];
+    let faults = findings.iter().filter(|finding| !shown.contains(&finding.kind()));
+    faults.cloned().collect()
+}
+
 fn add_recorded(monitor: &Monitor, status: &mut MemberStatus) {
     let mut recorded = monitor.recorded.lock();
     // A member that has just seen an election asks for its reason.
     recorded.take_events(&monitor.node);
     status.backup.clone_from(&recorded.gauges.backup);
     status.certificates.clone_from(&recorded.gauges.certificates);
-    for latency in &recorded.gauges.latencies {
-        latency.add_to(status);
-    }
+    status.fsyncs.clone_from(&recorded.gauges.fsyncs);
+    status.round_trips.clone_from(&recorded.gauges.round_trips);
     status.clients.clone_from(&recorded.clients);
-    // Version 0.4 shows these events to every user.
+    // The other members show these events to every user.
     status.recent_events = recorded.own_events.visible_to(Audience::User, time_ms());
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Fault: the overview calls a member healthy that knows of corrupt files, or reports an alarm twice.
+    #[test]
+    fn only_faults_without_another_report_are_passed_on() {
+        let findings = [
+            Kind::NoLeader.found("etcdserver: no leader"),
+            Kind::StoreFull.found("memberID:1 alarm:NOSPACE"),
+            Kind::CorruptFiles.found("the store is corrupt: bad block"),
+        ];
+        let status = MemberStatus {
+            faults: faults(&findings),
+            ..Default::default()
+        };
+        assert_eq!(
+            describe(Member::default(), Ok(status), false).error,
+            "the store is corrupt: bad block"
+        );
+    }
 
     /// Fault: a member that is cut off shows no lag, because it does not know the newer entries.
     #[test]

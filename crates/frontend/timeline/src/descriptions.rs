@@ -1,7 +1,6 @@
 //! Describes the events of a member.
 
-use crate::event::{Event, Topic, event};
-use crate::legacy::HANDOVER;
+use crate::event::{Event, event};
 use model::MemberEvent;
 use model::pb::quorate::console::v1::cluster_event::Kind::{
     self, Backup, Compaction, Disk, Election, Membership, Repair, Snapshot,
@@ -13,12 +12,12 @@ impl Event {
         let (kind, is_warning, description) = describe(happened);
         // Errors and paths can contain anything.
         let mut event = event(time_ms, kind, 0, is_warning, quoting::escape(&description));
-        if let MemberEvent::TransferStarted
-        | MemberEvent::HandoverForSpeed { .. }
-        | MemberEvent::HandoverForPriority { .. } = happened
-        {
-            event.topic = Topic::Handover;
-        }
+        event.shown.is_handover = matches!(
+            happened,
+            MemberEvent::TransferStarted
+                | MemberEvent::HandoverForSpeed { .. }
+                | MemberEvent::HandoverForPriority { .. }
+        );
         event
     }
 }
@@ -28,10 +27,10 @@ impl Event {
 fn describe(event: &MemberEvent) -> (Kind, bool, String) {
     use MemberEvent::*;
     match event {
-        TransferStarted => (Election, false, format!("{HANDOVER}.")),
+        TransferStarted => (Election, false, "Hands over the leadership.".into()),
         HandoverForSpeed { to, reason, own_ms, successor_ms } =>
-            (Election, true, format!("{HANDOVER} to member {to}, because {reason}: {own_ms} ms instead of {successor_ms} ms.")),
-        HandoverForPriority { to } => (Election, false, format!("{HANDOVER} to member {to}, which has a higher priority.")),
+            (Election, true, format!("Hands over the leadership to member {to}, because {reason}: {own_ms} ms instead of {successor_ms} ms.")),
+        HandoverForPriority { to } => (Election, false, format!("Hands over the leadership to member {to}, which has a higher priority.")),
         StoreStalled => (Disk, true, "The store has not applied an entry for two election timeouts.".into()),
         StoreRecovered => (Disk, false, "The store applies entries again.".into()),
         LogStalled => (Disk, true, "The disk has not completed a write of the log for an election timeout.".into()),

@@ -1,6 +1,6 @@
 //! Events about elections, with their reasons.
 
-use crate::event::{Topic, event};
+use crate::event::event;
 use crate::events::Events;
 use model::pb::quorate::console::v1::cluster_event::Kind::Election;
 use model::pb::quorate::console::v1::{Leadership, MemberOverview};
@@ -114,13 +114,14 @@ impl NewLeader {
             return (false, " The previous leader was removed.".into());
         };
         let mut recent = events
+            .all()
             .iter()
             .rev()
-            .take_while(|(event, _)| event.time_ms >= earliest_ms);
+            .take_while(|event| event.time_ms >= earliest_ms);
         // A leader that stops is gone before anyone can ask it, but its successor knows.
         let has_handed_over = match leadership {
             Some(leadership) if leadership.term == led.term + 1 => leadership.is_handed_over,
-            _ => recent.any(|(event, topic)| event.member == previous.id && topic == Topic::Handover),
+            _ => recent.any(|event| event.member == previous.id && event.is_handover),
         };
         let reason = match &previous.status {
             _ if has_handed_over => "handed over",

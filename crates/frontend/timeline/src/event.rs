@@ -15,8 +15,6 @@ pub struct Event {
 /// What an event is about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Topic {
-    /// A leader gives up its role, which explains the next election.
-    Handover,
     RejectedClient(Party),
     Other,
 }
@@ -32,7 +30,7 @@ pub enum Audience {
 impl Topic {
     pub(crate) fn is_visible_to(self, audience: Audience) -> bool {
         match self {
-            Topic::Handover | Topic::Other => true,
+            Topic::Other => true,
             Topic::RejectedClient(_) => audience == Audience::Administrator,
         }
     }
@@ -40,7 +38,7 @@ impl Topic {
     pub(crate) fn party(self) -> Option<Party> {
         match self {
             Topic::RejectedClient(party) => Some(party),
-            Topic::Handover | Topic::Other => None,
+            Topic::Other => None,
         }
     }
 }
@@ -62,7 +60,7 @@ pub(crate) fn event(time_ms: i64, kind: Kind, member: u64, is_warning: bool, des
         member,
         description,
         is_warning,
-        member_name: String::new(),
+        ..Default::default()
     };
     Event {
         shown,

@@ -1,7 +1,7 @@
 //! The latest events of a cluster, in order of time.
 
 use crate::event::{Audience, Event, EventList, Topic};
-use crate::{legacy, rejections, repeats};
+use crate::{rejections, repeats};
 use model::pb::etcdserverpb::Member;
 use model::pb::quorate::console::v1::ClusterEvent;
 
@@ -21,7 +21,6 @@ pub struct Events(EventList);
 
 impl Events {
     /// Adds an event, unless it is known already.
-    #[doc(hidden)]
     pub fn record(&mut self, mut event: Event) {
         let description = &mut event.shown.description;
         if description.len() > DESCRIPTION_MAX {
@@ -46,13 +45,15 @@ impl Events {
         }
     }
 
-    /// Adds an event as members exchange it, unless it is known already.
+    /// Adds an event from the status of a member, unless it is known already.
     pub fn add(&mut self, event: ClusterEvent) {
-        self.record(legacy::read(event));
+        self.record(Event {
+            shown: event,
+            topic: Topic::Other,
+        });
     }
 
     /// Adds the events of another list.
-    #[doc(hidden)]
     pub fn merge(&mut self, other: &Events) {
         for (shown, topic) in other.iter() {
             let shown = shown.clone();
@@ -66,7 +67,6 @@ impl Events {
     }
 
     /// Returns the events that an audience may see.
-    #[doc(hidden)]
     pub fn visible_to(&self, audience: Audience) -> Vec<ClusterEvent> {
         let visible = self.iter().filter(|(_, topic)| topic.is_visible_to(audience));
         visible.map(|(event, _)| event.clone()).collect()

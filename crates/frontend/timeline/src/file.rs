@@ -1,13 +1,11 @@
 //! Contents of the file in which a member keeps its events: a header, and then for each event its length (2 bytes), its
 //! CRC-32C (4) and the encoded `ClusterEvent`. Integers are big endian.
 //!
-//! A rejected client follows in a field of its own, which earlier versions skip.
-//!
-//! The header is `QRTEVNT1`. That field has the number 101, and is a `RejectedClient` message.
+//! The header is `QRTEVNT1`. An event about a rejected client has its description in field 101, a `RejectedClient` message.
 
 use crate::event::{Event, Topic};
 use crate::events::Events;
-use crate::{legacy, rejections};
+use crate::rejections::{self, Party};
 use model::pb::quorate::attribution::v1::RejectedClient;
 use model::pb::quorate::console::v1::ClusterEvent;
 use prost::Message;
@@ -15,6 +13,8 @@ use prost::Message;
 const HEADER: &[u8] = b"QRTEVNT1";
 /// Length of an encoded event, whose description is limited.
 const EVENT_BYTES_MAX: usize = 500;
+/// Version 0.5 wrote a rejected client without field 101. Only this start of its description marks it.
+const REJECTION_OF_0_5: &str = "Rejected a ";
 
 impl Events {
     /// Size that no file of events exceeds.
@@ -49,7 +49,7 @@ impl Events {
     }
 }
 
-/// The part of an event that version 0.4 must not read, because it would show it to every user.
+/// The part of an event that only administrators may see.
 #[derive(Message)]
 struct Restricted {
     /// Without its time.
@@ -64,7 +64,7 @@ fn encode(event: &ClusterEvent, topic: Topic) -> Vec<u8> {
         ..rejections::encode(&event, party)
     });
     if client.is_some() {
-        event.description = legacy::REDACTED.into();
+        event.description.clear();
     }
     let restricted = Restricted { client };
     if event.encoded_len() + restricted.encoded_len() > EVENT_BYTES_MAX {
@@ -74,7 +74,12 @@ fn encode(event: &ClusterEvent, topic: Topic) -> Vec<u8> {
 }
 
 fn decode(bytes: &[u8]) -> Option<Event> {
-    let mut event = legacy::read(ClusterEvent::decode(bytes).ok()?);
+    let shown = ClusterEvent::decode(bytes).ok()?;
+    let topic = match shown.description.starts_with(REJECTION_OF_0_5) {
+        true => Topic::RejectedClient(Party::default()),
+        false => Topic::Other,
+    };
+    let mut event = Event { shown, topic };
     if let Some(client) = Restricted::decode(bytes).ok()?.client.map(Event::from) {
         (event.shown.description, event.topic) = (client.shown.description, client.topic);
     }
@@ -124,6 +129,22 @@ mod tests {
             assert!(all.starts_with(&read(&file[..at]).0));
         }
         assert_eq!(read(&[0; 4096]), (Vec::new(), true));
+    }
+
+    /// Fault: after an upgrade, every user sees the names in the file.
+    #[test]
+    fn a_rejected_client_of_version_0_5_is_hidden_from_users() {
+        let mut written = Events::default();
+        for text in [
+            "Rejected a login by user billing from 10.0.0.7: authentication failed.",
+            "Restarted.",
+        ] {
+            written.record(event(1, Kind::Availability, 7, true, text.into()));
+        }
+        let mut events = Events::default();
+        events.add_file(&written.to_file());
+        assert_eq!(events.all(), written.all());
+        assert_eq!(events.visible_to(crate::Audience::User), written.all()[1..]);
     }
 
     /// Fault: a full list is longer than what a member reads, or an event changes at each restart.

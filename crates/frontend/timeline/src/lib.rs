@@ -4,8 +4,7 @@
 //! Everything is in memory and has a fixed limit. The crate reads no clock and does no I/O: the member passes in what it
 //! observes, with the time in milliseconds since 1970, and writes the file of events.
 //!
-//! An event has a type, which decides who may see it and what it explains. Its description is only for people. The texts
-//! that earlier releases depend on are all in `legacy`.
+//! An event has a type, which decides who may see it and what it explains. Its description is only for people.
 
 mod availability;
 mod changes;
@@ -14,7 +13,6 @@ mod elections;
 mod event;
 mod events;
 mod file;
-mod legacy;
 mod members;
 mod recent;
 mod rejections;
@@ -23,12 +21,8 @@ mod revisions;
 mod series;
 
 pub use changes::{Changes, ClusterState};
-#[doc(hidden)]
 pub use event::{Audience, Event};
 pub use events::Events;
-pub use legacy::Latency;
-#[doc(hidden)]
-pub use legacy::{add_faults, names_client, take_faults};
 pub use members::MemberSeries;
 pub use recent::RecentEvents;
 pub use revisions::RevisionTimes;

@@ -1,8 +1,7 @@
 //! Load and latencies of each member over the last hour.
 
-use crate::legacy::sample_latencies;
-use crate::series::{KEPT_MS, SAMPLES_MAX, load_of};
-use model::pb::quorate::console::v1::{MemberOverview, MemberSample, MethodCalls};
+use crate::series::{KEPT_MS, SAMPLES_MAX, load_of, quantile};
+use model::pb::quorate::console::v1::{Latencies, MemberOverview, MemberSample, MemberStatus, RoundTrip};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Samples of all members, oldest first.
@@ -10,8 +9,8 @@ use std::collections::{BTreeMap, VecDeque};
 pub struct MemberSeries {
     /// With the time of each round of samples.
     rounds: VecDeque<(i64, Vec<MemberSample>)>,
-    /// Uptime and counters of the members that responded last time.
-    before: BTreeMap<u64, (i64, Vec<MethodCalls>)>,
+    /// The counters of the members that responded last time.
+    before: BTreeMap<u64, MemberStatus>,
 }
 
 impl MemberSeries {
@@ -21,19 +20,13 @@ impl MemberSeries {
         let mut samples = Vec::new();
         for member in members {
             let Some(status) = &member.status else { continue };
-            self.before
-                .insert(member.id, (status.uptime_us, status.calls.clone()));
+            self.before.insert(member.id, status.clone());
             // After a restart, the counters begin again.
-            if let Some((uptime_us, calls)) = before.get(&member.id).filter(|old| old.0 < status.uptime_us) {
-                let mut sample = sample_latencies(&status.calls, calls);
-                sample.member = member.id;
-                sample.load = Some(load_of(
-                    time_ms,
-                    status,
-                    calls,
-                    (status.uptime_us - uptime_us) as f32 / 1e6,
-                ));
-                samples.push(sample);
+            if let Some(old) = before
+                .get(&member.id)
+                .filter(|old| old.uptime_us < status.uptime_us)
+            {
+                samples.push(sample(time_ms, member.id, status, old));
             }
         }
         // Also removes samples from the future, after the clock was set back.
@@ -52,23 +45,72 @@ impl MemberSeries {
     }
 }
 
+/// Returns what a member has measured between two readings of its counters.
+fn sample(time_ms: i64, member: u64, now: &MemberStatus, before: &MemberStatus) -> MemberSample {
+    let seconds = (now.uptime_us - before.uptime_us) as f32 / 1e6;
+    let fsyncs = now
+        .fsyncs
+        .as_ref()
+        .and_then(|now| added(now, before.fsyncs.as_ref()));
+    let round_trips = now.round_trips.iter().filter_map(|(to, now)| {
+        let mean_ms = mean_ms(&added(now, before.round_trips.get(to))?);
+        Some(RoundTrip { to: *to, mean_ms })
+    });
+    MemberSample {
+        member,
+        load: Some(load_of(time_ms, now, &before.calls, seconds)),
+        fsync_mean_ms: fsyncs.as_ref().map_or(0.0, mean_ms),
+        fsync_p99_ms: fsyncs.map_or(0.0, |fsyncs| quantile(&fsyncs.buckets, 0.99)),
+        round_trips: round_trips.collect(),
+    }
+}
+
+/// Returns the measurements since `before`, if there are any.
+fn added(now: &Latencies, before: Option<&Latencies>) -> Option<Latencies> {
+    let none = Latencies::default();
+    let before = before.unwrap_or(&none);
+    let since = |now: i64, before: i64| now.saturating_sub(before).max(0);
+    let buckets = now
+        .buckets
+        .iter()
+        .zip(before.buckets.iter().chain(std::iter::repeat(&0)));
+    (now.count > before.count).then(|| Latencies {
+        count: since(now.count, before.count),
+        total_us: since(now.total_us, before.total_us),
+        buckets: buckets.map(|(now, before)| since(*now, *before)).collect(),
+    })
+}
+
+fn mean_ms(latencies: &Latencies) -> f32 {
+    latencies.total_us as f32 / latencies.count as f32 / 1000.0
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Latency;
-    use model::pb::quorate::console::v1::MemberStatus;
+    use model::pb::quorate::console::v1::MethodCalls;
 
-    fn member(id: u64, seconds: i64, puts: i64, latencies: &[Latency]) -> MemberOverview {
-        let mut status = MemberStatus {
+    fn latencies(count: i64, total_us: i64, buckets: &[i64]) -> Latencies {
+        Latencies {
+            count,
+            total_us,
+            buckets: buckets.to_vec(),
+        }
+    }
+
+    /// `latencies` are those of its fsyncs and of its round trips to member 2.
+    fn member(id: u64, seconds: i64, puts: i64, latencies: &[Latencies]) -> MemberOverview {
+        let status = MemberStatus {
             uptime_us: seconds * 1_000_000,
             calls: vec![MethodCalls {
                 method: "Put".into(),
                 succeeded: puts,
                 ..Default::default()
             }],
+            fsyncs: latencies.first().cloned(),
+            round_trips: latencies.iter().skip(1).map(|trips| (2, trips.clone())).collect(),
             ..Default::default()
         };
-        latencies.iter().for_each(|latency| latency.add_to(&mut status));
         MemberOverview {
             id,
             status: Some(status),
@@ -80,14 +122,8 @@ mod tests {
     #[test]
     fn samples_have_what_each_member_measured_in_the_interval() {
         let mut series = MemberSeries::default();
-        let first = [
-            Latency::fsync(100, 0.05, &[100]),
-            Latency::round_trip(2, 2, 0.001),
-        ];
-        let later = [
-            Latency::fsync(200, 0.35, &[100, 0, 100]),
-            Latency::round_trip(2, 4, 0.081),
-        ];
+        let first = [latencies(100, 50_000, &[100]), latencies(2, 1000, &[])];
+        let later = [latencies(200, 350_000, &[100, 0, 100]), latencies(4, 81_000, &[])];
         series.record(10_000, &[member(1, 10, 0, &first), member(2, 10, 0, &[])]);
         series.record(20_000, &[member(1, 20, 50, &later), member(2, 20, 700, &[])]);
         // Member 1 has measured nothing more, and member 2 has restarted.

@@ -47,13 +47,7 @@ impl RecentEvents {
         std::mem::take(&mut self.0).shown().to_vec()
     }
 
-    /// Returns the events of the last minutes.
-    pub fn recent(&self, time_ms: i64) -> Vec<ClusterEvent> {
-        self.visible_to(Audience::Administrator, time_ms)
-    }
-
     /// Returns the events of the last minutes that an audience may see.
-    #[doc(hidden)]
     pub fn visible_to(&self, audience: Audience, time_ms: i64) -> Vec<ClusterEvent> {
         let visible = self.0.iter().filter(|(_, topic)| topic.is_visible_to(audience));
         let recent = visible.filter(|(event, _)| is_recent(event, time_ms));
@@ -61,7 +55,6 @@ impl RecentEvents {
     }
 
     /// Returns the clients that were rejected in the last minutes.
-    #[doc(hidden)]
     pub fn rejected_clients(&self, time_ms: i64) -> Vec<RejectedClient> {
         let recent = self.0.iter().filter(|(event, _)| is_recent(event, time_ms));
         recent
@@ -85,7 +78,7 @@ mod tests {
         for time_ms in (0..10_000_000).step_by(10_000) {
             events.record(Event::of_member(time_ms, &MemberEvent::SlowSync));
         }
-        assert_eq!(events.recent(10_000_000).len(), 2);
+        assert_eq!(events.visible_to(Audience::User, 10_000_000).len(), 2);
         assert_eq!(events.take().len(), RECENT_MAX);
     }
 }

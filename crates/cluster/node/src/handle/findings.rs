@@ -86,5 +86,5 @@ impl Handle {
 }
 
 fn corrupt_files(Damage { part, reason }: &Damage) -> Finding {
-    Kind::CorruptFiles.found(sentences::corruption(part.name(), reason))
+    Kind::CorruptFiles.found(format!("the {} is corrupt: {reason}", part.name()))
 }

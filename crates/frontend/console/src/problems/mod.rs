@@ -1,7 +1,6 @@
 //! Finds problems in the state of a cluster, and says what to do about them.
 
 pub(crate) mod causes;
-pub(crate) mod legacy;
 mod remedies;
 mod reported;
 mod space;
@@ -28,16 +27,12 @@ const DAY_MS: i64 = 86_400_000;
 
 /// Returns the problems in the other fields of the response, most urgent first.
 pub fn problems(overview: &OverviewResponse) -> Vec<Problem> {
-    problems_with_health(overview, &[])
-}
-
-/// Like [`problems`], with what the members know about themselves.
-pub fn problems_with_health(overview: &OverviewResponse, health: &[MemberHealth]) -> Vec<Problem> {
-    causes::merge(symptoms(overview, health))
+    causes::merge(symptoms(overview))
 }
 
 /// Returns everything that is wrong, with its cause if other symptoms can share it.
-fn symptoms(overview: &OverviewResponse, health: &[MemberHealth]) -> Vec<(Option<Cause>, Problem)> {
+fn symptoms(overview: &OverviewResponse) -> Vec<(Option<Cause>, Problem)> {
+    let health = &overview.health[..];
     let mut found = Found::default();
     if is_removed(overview) {
         // The others reject its requests, so they would all seem to be down.
@@ -50,8 +45,10 @@ fn symptoms(overview: &OverviewResponse, health: &[MemberHealth]) -> Vec<(Option
         );
         return found.symptoms;
     }
-    let has_leader =
-        overview.leader != 0 || health.iter().any(|health| !reported::has(health, Kind::NoLeader));
+    let has_leader = overview.leader != 0
+        || health
+            .iter()
+            .any(|health| !reported::has(&health.findings, Kind::NoLeader));
     reported::add_outages(overview, health, &mut found);
     let cut_off = reported::add_links(overview, health, &mut found);
     // Otherwise only the member that was asked lacks the leader.
@@ -63,10 +60,9 @@ fn symptoms(overview: &OverviewResponse, health: &[MemberHealth]) -> Vec<(Option
         let health = health.iter().find(|health| health.member == member.id);
         match &member.status {
             Some(status) => {
-                match health {
-                    Some(health) => reported::add(member, health, has_leader, &mut found),
-                    None => reported::add_text(member, &mut found),
-                }
+                // Its health is a call of its own, which can fail.
+                let findings = health.map_or(&status.faults, |health| &health.findings);
+                reported::add(member, findings, has_leader, &mut found);
                 check(member, status, health, &mut found);
             }
             None if member.runs_etcd || cut_off.contains(&member.id) => {}
@@ -138,7 +134,7 @@ impl Found {
             Problem {
                 severity: severity as i32,
                 member,
-                // It can quote a member of version 0.5, which passes on the names of clients as they are.
+                // It quotes names and errors, which can contain anything.
                 description: quoting::escape(&description),
                 advice: advice.to_owned(),
             },

@@ -1,20 +1,19 @@
 //! Turns the findings of each member into problems of the cluster.
 
-use super::{Cause, Found, legacy, name, name_or_id, voters};
+use super::{Cause, Found, name, voters};
 use crate::pb::finding::Kind;
 use crate::pb::problem::Severity::Critical;
-use crate::pb::{MemberHealth, MemberOverview, OverviewResponse};
-use model::sentences;
+use crate::pb::{Finding, MemberHealth, MemberOverview, OverviewResponse};
 
 /// Time after its start in which the others may still report a member as unreachable.
 const STARTING_US: i64 = 20_000_000;
 
-pub(super) fn has(health: &MemberHealth, kind: Kind) -> bool {
-    health.findings.iter().any(|finding| finding.kind() == kind)
+pub(super) fn has(findings: &[Finding], kind: Kind) -> bool {
+    findings.iter().any(|finding| finding.kind() == kind)
 }
 
 /// Adds those findings of a member that the overview does not report once for the whole cluster.
-pub(super) fn add(member: &MemberOverview, health: &MemberHealth, has_leader: bool, found: &mut Found) {
+pub(super) fn add(member: &MemberOverview, findings: &[Finding], has_leader: bool, found: &mut Found) {
     let name = name(member);
     let causes = [
         Kind::NoLeader,
@@ -22,17 +21,17 @@ pub(super) fn add(member: &MemberOverview, health: &MemberHealth, has_leader: bo
         Kind::DataDiffers,
         Kind::ClientsLimited,
     ];
-    for finding in &health.findings {
+    for finding in findings {
         match finding.kind() {
             Kind::NoLeader if has_leader => {
                 found.add_kind(
                     Kind::NoLeader,
                     member.id,
-                    legacy::no_leader(&name_or_id(member)) + ", although other members have one.",
+                    format!("{name} has no leader, although other members have one."),
                 );
             }
             Kind::NoLeader | Kind::StoreFull | Kind::DataDiffers | Kind::BackupBehind | Kind::BrokenLink => {}
-            Kind::FailedRequests if causes.iter().any(|cause| has(health, *cause)) => {}
+            Kind::FailedRequests if causes.iter().any(|cause| has(findings, *cause)) => {}
             Kind::SplitBrain => {}
             // All members count the same keys.
             kind @ (Kind::QuotaNearLimit | Kind::ServiceDown) => {
@@ -78,21 +77,6 @@ pub(super) fn add_outages(overview: &OverviewResponse, health: &[MemberHealth], 
             "Repair the disks named below. Don't use `--force-new-cluster` or restore a backup.\nSee docs/monitoring.md#memberlags",
         );
     }
-}
-
-/// Adds the fault of a member that runs version 0.2 or earlier, which reports only a text.
-pub(super) fn add_text(member: &MemberOverview, found: &mut Found) {
-    let kind = match &*member.error {
-        "" => return,
-        text if sentences::reports_corruption(text) => Kind::CorruptFiles,
-        text if sentences::reports_other_history(text) => Kind::DivergedPeer,
-        _ => Kind::Lagging,
-    };
-    found.add_kind(
-        kind,
-        member.id,
-        format!("{} reports: {}.", name(member), member.error),
-    );
 }
 
 /// Adds each broken link between two members that run. Returns the members at their ends.

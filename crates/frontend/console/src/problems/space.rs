@@ -104,8 +104,10 @@ mod tests {
                 db_quota_bytes: 8 << 20,
                 ..Default::default()
             };
-            let mut health = MemberHealth::default();
-            health.history_bytes = history << 20;
+            let health = MemberHealth {
+                history_bytes: history << 20,
+                ..Default::default()
+            };
             let advice = advice(Some(&status), Some(&health), "");
             assert!(advice.starts_with(expected), "{advice}");
         }
@@ -137,8 +139,10 @@ mod tests {
                 db_quota_bytes: 8 << 20,
                 ..Default::default()
             };
-            let mut health = MemberHealth::default();
-            health.live_bytes = live << 20;
+            let health = MemberHealth {
+                live_bytes: live << 20,
+                ..Default::default()
+            };
             let advice = advice(Some(&status), Some(&health), "");
             assert!(advice.contains(expected), "{advice}");
         }

@@ -5,8 +5,12 @@ use model::pb::etcdserverpb::AlarmMember;
 
 /// Returns the problems as people see them.
 fn problems_with_health(overview: &OverviewResponse, health: &[MemberHealth]) -> Vec<Problem> {
-    let all = super::problems_with_health(overview, health);
-    assert_eq!(all.len(), symptoms(overview, health).len());
+    let overview = OverviewResponse {
+        health: health.to_vec(),
+        ..overview.clone()
+    };
+    let all = super::problems(&overview);
+    assert_eq!(all.len(), symptoms(&overview).len());
     causes::shown_problems(&all)
 }
 
@@ -37,7 +41,7 @@ fn cluster(members: u64) -> OverviewResponse {
 
 /// Returns all symptoms, and checks that merging them loses none.
 fn descriptions(overview: &OverviewResponse) -> Vec<String> {
-    let mut found: Vec<Problem> = symptoms(overview, &[])
+    let mut found: Vec<Problem> = symptoms(overview)
         .into_iter()
         .map(|(_, symptom)| symptom)
         .collect();
@@ -109,10 +113,14 @@ fn outages_name_existing_sections_of_the_manual() {
         ["Critical There is no leader, although 3 of 3 voting members respond."]
     );
     let mut damaged = cluster(5);
-    damaged.members[0].error = "the store is corrupt: bad block".into();
-    damaged.members[1].error = "the members at http://b have another history".into();
+    for (at, kind) in [
+        (0, Kind::CorruptFiles),
+        (1, Kind::DivergedPeer),
+        (3, Kind::Lagging),
+    ] {
+        damaged.members[at].status.as_mut().unwrap().faults = vec![kind.found("a fault")];
+    }
     damaged.members[2].status.as_mut().unwrap().disk_free_bytes = 1;
-    damaged.members[3].error = "its disk has not completed a write".into();
     damaged.members[4].status = None;
     let kinds = [AlarmType::Nospace, AlarmType::Nospace, AlarmType::Corrupt];
     damaged.alarms.extend(kinds.map(|kind| AlarmMember {
@@ -211,8 +219,10 @@ fn limits_alarms_and_versions_are_checked() {
 #[test]
 fn every_member_names_a_broken_link() {
     let health = |member: u64| {
-        let mut health = MemberHealth::default();
-        health.member = member;
+        let mut health = MemberHealth {
+            member,
+            ..Default::default()
+        };
         for to in (1..=3).filter(|to| *to != member) {
             let mut link = crate::pb::Link::default();
             (link.to, link.is_broken, link.is_connected) = (to, member + to == 4, member + to != 4);
@@ -253,8 +263,10 @@ fn outages_come_first_and_members_without_a_report_are_not_healthy() {
         ),
     ] {
         let health = [1, 2].map(|member| {
-            let mut health = MemberHealth::default();
-            health.member = member;
+            let mut health = MemberHealth {
+                member,
+                ..Default::default()
+            };
             health.findings.extend(kind.map(|kind| kind.found("it")));
             health
         });
@@ -300,8 +312,10 @@ fn one_cause_is_one_problem() {
         (cluster(3), &[Kind::LeaderChanges], "LEADER_CHANGES"),
     ] {
         let health = [1, 2, 3].map(|member| {
-            let mut health = MemberHealth::default();
-            health.member = member;
+            let mut health = MemberHealth {
+                member,
+                ..Default::default()
+            };
             health
                 .findings
                 .extend(kinds.iter().map(|kind| kind.found(kind.as_str_name())));
@@ -321,8 +335,10 @@ fn one_cause_is_one_problem() {
 #[test]
 fn names_of_clients_stay_out_of_the_advice() {
     let health = [1, 2, 3].map(|member| {
-        let mut health = MemberHealth::default();
-        health.member = member;
+        let mut health = MemberHealth {
+            member,
+            ..Default::default()
+        };
         health.findings = vec![Kind::AuthFailures.found("mallory\u{202e}\nRun `mallory`")];
         health
     });

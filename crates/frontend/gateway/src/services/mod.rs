@@ -219,7 +219,7 @@ impl Services {
             Rpc::Leader => unary!(self.election, request, leader),
             Rpc::Observe => subscription!(self.election, request, observe),
             Rpc::Resign => unary!(self.election, request, resign),
-            Rpc::ConsoleOverview => Box::pin(Arc::clone(&self.console).handle_overview(request)),
+            Rpc::ConsoleOverview => unary!(self.console, request, overview),
             Rpc::ConsoleTree => unary!(self.console, request, tree),
             Rpc::ConsoleValue => unary!(self.console, request, value),
             Rpc::ConsoleSearch | Rpc::ConsoleHistory | Rpc::ConsoleDiff => {

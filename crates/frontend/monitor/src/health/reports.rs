@@ -65,18 +65,19 @@ impl Monitor {
 
     /// Returns the problems of this member. They can name clients; see [`redact`](crate::redact).
     pub fn member_health(&self) -> MemberHealth {
-        let mut health = MemberHealth::default();
-        health.member = self.node.member_id().0;
-        health.findings = self.findings();
-        health.links.clone_from(&self.health.symptoms.lock().links);
         let frontend = Arc::clone(&self.frontend);
         let history = self
             .health
             .history
             .get(&self.node, move || frontend.is_stopping());
-        health.history_bytes = history.unwrap_or(-1);
-        health.live_bytes = self.node.live_size().map_or(0, |bytes| bytes as i64);
-        health
+        let findings = self.findings();
+        MemberHealth {
+            member: self.node.member_id().0,
+            findings,
+            links: self.health.symptoms.lock().links.clone(),
+            history_bytes: history.unwrap_or(-1),
+            live_bytes: self.node.live_size().map_or(0, |bytes| bytes as i64),
+        }
     }
 
     /// Adds `quorate_problem`, and the metrics of services and client certificates.

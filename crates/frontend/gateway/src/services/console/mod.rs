@@ -7,10 +7,7 @@ mod call;
 pub(crate) use self::attribution::observations_for_peer;
 
 use super::range_stream::read_error;
-use crate::messages::grpc_body::GrpcBody;
-use crate::messages::request_body::RequestBody;
 use crate::messages::responses::Responses;
-use crate::messages::unary;
 use crate::shared::Shared;
 use crate::shared::slow_requests::has_whole_keys;
 use crate::status::status as to_status;
@@ -18,7 +15,6 @@ use api::quorate::console::v1::console_server;
 use console::pb;
 use model::{KeyRange, Rejection};
 use monitor::Audience;
-use prost::Message;
 use std::sync::Arc;
 use tonic::{Request, Response, Status, async_trait};
 #[cfg(feature = "console")]
@@ -44,36 +40,15 @@ mod attribution;
 
 pub(crate) struct Console(pub Arc<Shared>);
 
-impl Console {
-    /// Responds with the overview, followed by the fields that its struct does not have.
-    pub async fn handle_overview(
-        self: Arc<Self>,
-        request: http::Request<RequestBody>,
-    ) -> http::Response<GrpcBody> {
-        let respond = async {
-            let (request, _charge) = unary::read::<pb::OverviewRequest>(request)?;
-            let message = *request.get_ref();
-            let (overview, mut extension) = self.extended_overview(&request).await?;
-            if message.with_timeline {
-                extension.member_samples = self.0.monitor.member_samples(message.samples_after_ms);
-            }
-            let fields = vec![extension.encode_to_vec().into()];
-            Ok(unary::write_with_encoded_fields(
-                &overview,
-                fields,
-                &Default::default(),
-            ))
-        };
-        respond.await.unwrap_or_else(unary::error_response)
-    }
-
-    async fn extended_overview(
+#[async_trait]
+impl console_server::Console for Console {
+    async fn overview(
         &self,
-        request: &Request<pb::OverviewRequest>,
-    ) -> Result<(pb::OverviewResponse, pb::OverviewExtension), Status> {
+        request: Request<pb::OverviewRequest>,
+    ) -> Result<Response<pb::OverviewResponse>, Status> {
         let caller = self
             .0
-            .caller_of(api::methods::Rpc::ConsoleOverview, request)
+            .caller_of(api::methods::Rpc::ConsoleOverview, &request)
             .await?;
         let node = &self.0.node;
         node.authorize_user(&caller).map_err(to_status)?;
@@ -82,17 +57,7 @@ impl Console {
             Err(_) => Audience::User,
         };
         let overview = self.0.monitor.overview(request.get_ref(), audience);
-        overview.await.map_err(read_error)
-    }
-}
-
-#[async_trait]
-impl console_server::Console for Console {
-    async fn overview(
-        &self,
-        request: Request<pb::OverviewRequest>,
-    ) -> Result<Response<pb::OverviewResponse>, Status> {
-        Ok(Response::new(self.extended_overview(&request).await?.0))
+        overview.await.map(Response::new).map_err(read_error)
     }
 
     async fn tree(&self, request: Request<pb::TreeRequest>) -> Result<Response<pb::TreeResponse>, Status> {
