@@ -26,7 +26,7 @@ pub struct Page {
     pub examples: &'static [(&'static str, &'static str)],
 }
 
-/// Commands that the overview lists under one title.
+/// Commands that the overview lists under one title, unless they are hidden.
 pub type Group = (&'static str, &'static [&'static str]);
 
 /// Replaces the program names in an example with those of etcd's programs if `program` is installed under such a name.
@@ -165,10 +165,12 @@ fn overview(documented: &Command, groups: &[Group], common: &[&str]) -> StyledSt
     let mut text = format!("{about}\n\n{} {name} <COMMAND>\n", heading("Usage:"));
     for (title, commands) in groups {
         _ = writeln!(text, "\n{}", heading(title));
-        for command in *commands {
-            let found = documented.find_subcommand(command);
-            let about = found.and_then(Command::get_about).map(ToString::to_string);
-            _ = writeln!(text, "  {command:<13}{}", about.unwrap_or_default());
+        let commands = commands
+            .iter()
+            .filter_map(|name| documented.find_subcommand(name));
+        for command in commands.filter(|command| !command.is_hide_set()) {
+            let about = command.get_about().cloned().unwrap_or_default();
+            _ = writeln!(text, "  {:<13}{about}", command.get_name());
         }
     }
     let common = flags(documented, Some(common)).ansi().to_string();

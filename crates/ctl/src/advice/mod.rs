@@ -157,19 +157,6 @@ fn has_unclear_cause(error: &Error) -> bool {
     }
 }
 
-/// Returns whether a command, such as `quoratectl lease grant`, makes one change and ends.
-pub fn is_write(command: &str) -> bool {
-    let mut words = command.split(' ').skip(1);
-    match words.next().unwrap_or_default() {
-        "put" | "del" | "txn" | "compaction" | "move-leader" => true,
-        "lease" | "member" | "alarm" | "downgrade" | "auth" | "user" | "role" => !matches!(
-            words.next(),
-            Some("list" | "get" | "status" | "timetolive" | "owners" | "keep-alive" | "validate")
-        ),
-        _ => false,
-    }
-}
-
 /// Returns what is known about the write of a failed command, unless the error is a rejection, which tells that.
 pub fn outcome(context: &Context, failure: &Failure) -> Option<&'static str> {
     let is_outage = |error| has_unclear_cause(error) || matches!(error, &Error::Unreachable(_));

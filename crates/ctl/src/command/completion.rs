@@ -35,6 +35,10 @@ pub struct Flags {
     pub args: Vec<String>,
 }
 
+pub(crate) fn run(flags: Flags, grammar: clap::Command) -> Result<Summary> {
+    script(&flags.args, grammar)
+}
+
 /// Returns the script for the shell that the arguments name.
 pub fn script(args: &[String], mut documented: clap::Command) -> Result<Summary> {
     let [shell] = args else {

@@ -14,5 +14,7 @@ pub mod keys;
 pub mod make_mirror;
 mod member_names;
 pub mod migrate;
+pub(crate) mod options;
 pub mod site;
 pub(crate) mod transfer;
+pub(crate) mod version;

@@ -19,6 +19,12 @@ impl Format {
     pub const OF_TEXT: &[Format] = &[Simple];
     /// The formats of a summary.
     pub const OF_SUMMARY: &[Format] = &[Simple, Json, Fields, Table];
+    /// The formats of most responses of etcd's API.
+    pub(crate) const OF_RESPONSE: &[Format] = &[Simple, Json, Fields, Protobuf];
+    /// The formats of the responses whose fields etcdctl does not print.
+    pub(crate) const WITHOUT_FIELDS: &[Format] = &[Simple, Json, Protobuf];
+    /// The formats of results that are too deeply nested for rows.
+    pub(crate) const OF_NESTED: &[Format] = &[Simple, Json];
     pub(crate) const ALL: &[Format] = &[Simple, Json, Fields, Protobuf, Table];
 
     /// Parses the value of the flag for a command that has the `supported` formats.

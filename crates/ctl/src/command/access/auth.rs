@@ -4,7 +4,7 @@ use crate::command::args::none;
 use crate::context::Context;
 use crate::exit::Result;
 use crate::manual::Page;
-use crate::print::{Report, Summary};
+use crate::print::{Format, Report, Summary};
 use clap::Subcommand;
 use client::Client;
 use client::pb::etcdserverpb::{
@@ -51,6 +51,19 @@ pub enum Command {
         #[arg(hide = true)]
         args: Vec<String>,
     },
+}
+
+impl Command {
+    pub(crate) fn formats(&self) -> &'static [Format] {
+        match self {
+            Command::Status { .. } => Format::WITHOUT_FIELDS,
+            Command::Enable { .. } | Command::Disable { .. } => Format::OF_SUMMARY,
+        }
+    }
+
+    pub(crate) fn is_write(&self) -> bool {
+        !matches!(self, Command::Status { .. })
+    }
 }
 
 pub async fn run(context: &Context, command: Command) -> Result {

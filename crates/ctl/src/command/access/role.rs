@@ -82,6 +82,12 @@ pub enum Command {
     RevokePermission(Range),
 }
 
+impl Command {
+    pub(crate) fn is_write(&self) -> bool {
+        !matches!(self, Command::Get { .. } | Command::List { .. })
+    }
+}
+
 #[derive(Args, Debug)]
 pub struct Range {
     args: Vec<String>,

@@ -5,7 +5,7 @@ use crate::command::args::{none, single};
 use crate::context::{Context, ask_password};
 use crate::exit::{Failure, Result, report};
 use crate::manual::Page;
-use crate::print::{Printer, Report};
+use crate::print::{Format, Printer, Report};
 use clap::{ArgAction, Subcommand};
 use client::pb::authpb::UserAddOptions;
 use client::pb::etcdserverpb::{
@@ -112,6 +112,19 @@ pub enum Command {
     GrantRole { args: Vec<String> },
     /// Revoke a role from a user
     RevokeRole { args: Vec<String> },
+}
+
+impl Command {
+    pub(crate) fn formats(&self) -> &'static [Format] {
+        match self {
+            Command::Get { detail: false, .. } | Command::List { .. } => Format::WITHOUT_FIELDS,
+            _ => Format::OF_RESPONSE,
+        }
+    }
+
+    pub(crate) fn is_write(&self) -> bool {
+        !matches!(self, Command::Get { .. } | Command::List { .. })
+    }
 }
 
 /// Returns `None` if the server does not know who holds its leases.

@@ -40,6 +40,12 @@ pub enum Command {
     },
 }
 
+impl Command {
+    pub(crate) fn is_write(&self) -> bool {
+        !matches!(self, Command::List { .. })
+    }
+}
+
 pub async fn run(context: &Context, command: Command) -> Result {
     let response = match command {
         Command::Disarm { args } => {

@@ -45,6 +45,12 @@ pub enum Command {
     },
 }
 
+impl Command {
+    pub(crate) fn is_write(&self) -> bool {
+        !matches!(self, Command::Validate { .. })
+    }
+}
+
 pub async fn run(context: &Context, command: Command) -> Result {
     let (action, version) = match &command {
         Command::Validate { args } => (DowngradeAction::Validate, target(args)?),

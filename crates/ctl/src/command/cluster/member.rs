@@ -84,6 +84,19 @@ pub enum Command {
     Promote { args: Vec<String> },
 }
 
+impl Command {
+    pub(crate) fn formats(&self) -> &'static [Format] {
+        match self {
+            Command::List { .. } => Format::ALL,
+            _ => Format::WITHOUT_FIELDS,
+        }
+    }
+
+    pub(crate) fn is_write(&self) -> bool {
+        !matches!(self, Command::List { .. })
+    }
+}
+
 const NO_ID: &str = "member ID is not provided";
 
 pub async fn run(context: &Context, command: Command) -> Result {

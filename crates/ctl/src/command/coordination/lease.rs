@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::grammar::{TTL_FORMS, ttl_with_unit};
 use crate::manual::Page;
-use crate::print::{self, Report};
+use crate::print::{self, Format, Report};
 use clap::Subcommand;
 use client::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
@@ -91,6 +91,25 @@ pub enum Command {
     /// Show who last renewed or granted each lease
     #[command(hide = true)]
     Owners { args: Vec<String> },
+}
+
+impl Command {
+    pub(crate) fn formats(&self) -> &'static [Format] {
+        match self {
+            Command::Owners { .. } => Format::OF_NESTED,
+            _ => Format::OF_RESPONSE,
+        }
+    }
+
+    pub(crate) fn is_write(&self) -> bool {
+        !matches!(
+            self,
+            Command::List { .. }
+                | Command::Timetolive { .. }
+                | Command::Owners { .. }
+                | Command::KeepAlive { .. }
+        )
+    }
 }
 
 pub async fn run(context: &Context, command: Command) -> Result {

@@ -9,6 +9,7 @@ use crate::go::{io_error, quote};
 use crate::grammar::{parse_seconds, parse_ttl};
 use crate::job::{self, Event, Job, Signals, Supervisor};
 use crate::manual::Page;
+use crate::print::Format;
 use clap::{ArgMatches, Args};
 use client::pb::etcdserverpb::LeaseRevokeRequest;
 use client::{Mutex, Session};
@@ -65,8 +66,16 @@ pub struct Flags {
 }
 
 impl Flags {
-    pub(crate) fn has_command(&self) -> bool {
+    fn has_command(&self) -> bool {
         self.args.len() > 1
+    }
+
+    pub(crate) fn formats(&self) -> &'static [Format] {
+        match self.has_command() {
+            // The output of a job is its own.
+            true => Format::ALL,
+            false => Format::OF_RESPONSE,
+        }
     }
 
     pub(crate) fn fork_supervisor(&mut self) -> io::Result<()> {

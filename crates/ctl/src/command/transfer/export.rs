@@ -8,7 +8,7 @@ use crate::go;
 use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::output::{is_terminal, write_failure};
-use crate::print::Summary;
+use crate::print::{Format, Summary};
 use crate::progress::Counter;
 use bytes::Bytes;
 use clap::{Args, ValueHint};
@@ -56,8 +56,15 @@ pub(crate) struct Flags {
 
 impl Flags {
     /// Returns whether standard output gets a file that is not JSON.
-    pub(crate) fn prints_yaml(&self) -> bool {
+    fn prints_yaml(&self) -> bool {
         self.file().is_none() && self.format.as_deref() == Some("yaml")
+    }
+
+    pub(crate) fn formats(&self) -> &'static [Format] {
+        match self.prints_yaml() {
+            true => Format::OF_TEXT,
+            false => Format::OF_NESTED,
+        }
     }
 
     fn file(&self) -> Option<&Path> {
