@@ -1,39 +1,68 @@
-//! All unary calls, and the server-streaming ones.
+//! All unary calls, and the server-streaming ones. The plain ones come from the table of methods.
 
 use crate::{Client, Result, Retry};
 use api::etcdserverpb::auth_client::AuthClient;
 use api::etcdserverpb::cluster_client::ClusterClient;
-use api::etcdserverpb::kv_client::KvClient;
-use api::etcdserverpb::lease_client::LeaseClient;
 use api::etcdserverpb::maintenance_client::MaintenanceClient;
-use api::quorate::attribution::v1::attribution_client::AttributionClient;
+use api::methods::{Effect, Rpc};
 use api::quorate::console::v1::console_client::ConsoleClient;
 use api::quorate::sites::v1::sites_client::SitesClient;
-use api::v3electionpb::election_client::ElectionClient;
-use api::v3lockpb::lock_client::LockClient;
 use model::pb::etcdserverpb::*;
-use model::pb::quorate::attribution::v1 as attribution;
 use model::pb::quorate::console::v1 as console;
 use model::pb::quorate::sites::v1 as sites;
-use model::pb::{v3electionpb, v3lockpb};
 use tonic::Streaming;
 
-macro_rules! calls {
-    ($($client:ident { $($(#[$doc:meta])* $retry:ident $name:ident($request:ty) -> $answer:ty;)* })*) => {
-        impl Client {
-            $($(
-                $(#[$doc])*
-                pub async fn $name(&self, request: $request) -> Result<$answer> {
-                    let bytes_max = self.options().response_bytes_max;
-                    self.unary(Retry::$retry, request, move |channel, request| async move {
-                        $client::new(channel).max_decoding_message_size(bytes_max).$name(request).await
-                    })
-                    .await
-                }
-            )*)*
+const fn retry(method: Rpc) -> Retry {
+    match method.rules().effect {
+        Effect::None => Retry::Idempotent,
+        Effect::Atomic | Effect::Steps => Retry::Unsent,
+    }
+}
+
+/// Defines the plain calls of a service, in a module that sees its messages.
+macro_rules! service {
+    () => {};
+    ($($package:ident)::+, $module:ident::$client:ident; $($call:tt)*) => {
+        mod $module {
+            use super::{Client, Result, Rpc, retry};
+            use api::$($package)::+::$module::$client;
+            use model::pb::$($package)::+::*;
+
+            impl Client {
+                $(call!($client $call);)*
+            }
         }
     };
 }
+
+macro_rules! call {
+    ($client:ident [$(#[$doc:meta])* $method:ident Unary $name:ident($request:ty) -> $response:ty]) => {
+        $(#[$doc])*
+        pub async fn $name(&self, request: $request) -> Result<$response> {
+            let bytes_max = self.options().response_bytes_max;
+            self.unary(const { retry(Rpc::$method) }, request, move |channel, request| async move {
+                $client::new(channel).max_decoding_message_size(bytes_max).$name(request).await
+            })
+            .await
+        }
+    };
+    ($client:ident [$(#[$doc:meta])* $method:ident ServerStream $name:ident($request:ty) -> $response:ty]) => {
+        $(#[$doc])*
+        pub async fn $name(&self, request: $request) -> Result<tonic::Streaming<$response>> {
+            const _: () = assert!(
+                matches!(retry(Rpc::$method), crate::Retry::Idempotent),
+                "opening a stream is always repeated, so it must have no effect"
+            );
+            let bytes_max = self.options().response_bytes_max;
+            self.open(request, move |channel, request| async move {
+                $client::new(channel).max_decoding_message_size(bytes_max).$name(request).await
+            })
+            .await
+        }
+    };
+}
+
+api::for_each_client!(service);
 
 impl Client {
     /// Like [`Client::user_get`], and also returns whether the user has no password. etcd does not report that.
@@ -48,136 +77,6 @@ impl Client {
             Ok(response.map(|user| (user, has_no_password)))
         })
         .await
-    }
-}
-
-calls! {
-    KvClient {
-        /// Reads keys.
-        Idempotent range(RangeRequest) -> RangeResponse;
-        /// Writes a key.
-        Unsent put(PutRequest) -> PutResponse;
-        /// Deletes keys.
-        Unsent delete_range(DeleteRangeRequest) -> DeleteRangeResponse;
-        /// Executes a transaction: compares, then one of two lists of operations, all at one revision.
-        Unsent txn(TxnRequest) -> TxnResponse;
-        /// Compacts the event history up to a revision.
-        Unsent compact(CompactionRequest) -> CompactionResponse;
-    }
-    LeaseClient {
-        /// Grants a lease.
-        Unsent lease_grant(LeaseGrantRequest) -> LeaseGrantResponse;
-        /// Revokes a lease and deletes its keys.
-        Unsent lease_revoke(LeaseRevokeRequest) -> LeaseRevokeResponse;
-        /// Returns the remaining time of a lease.
-        Idempotent lease_time_to_live(LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse;
-        /// Lists the leases.
-        Idempotent lease_leases(LeaseLeasesRequest) -> LeaseLeasesResponse;
-    }
-    ClusterClient {
-        /// Adds a member.
-        Unsent member_add(MemberAddRequest) -> MemberAddResponse;
-        /// Removes a member.
-        Unsent member_remove(MemberRemoveRequest) -> MemberRemoveResponse;
-        /// Changes a member's peer addresses.
-        Unsent member_update(MemberUpdateRequest) -> MemberUpdateResponse;
-        /// Promotes a learner to a voter.
-        Unsent member_promote(MemberPromoteRequest) -> MemberPromoteResponse;
-    }
-    MaintenanceClient {
-        /// Defragments the storage of the endpoint.
-        Idempotent defragment(DefragmentRequest) -> DefragmentResponse;
-        /// Returns the hash of the endpoint's store.
-        Idempotent hash(HashRequest) -> HashResponse;
-        /// Returns the hash of the endpoint's keys up to a revision.
-        Idempotent hash_kv(HashKvRequest) -> HashKvResponse;
-        /// Transfers leadership. The endpoint must be the leader.
-        Unsent move_leader(MoveLeaderRequest) -> MoveLeaderResponse;
-        /// Validates, enables or cancels a downgrade.
-        Unsent downgrade(DowngradeRequest) -> DowngradeResponse;
-    }
-    AuthClient {
-        /// Enables authentication.
-        Unsent auth_enable(AuthEnableRequest) -> AuthEnableResponse;
-        /// Disables authentication.
-        Unsent auth_disable(AuthDisableRequest) -> AuthDisableResponse;
-        /// Returns whether authentication is enabled.
-        Idempotent auth_status(AuthStatusRequest) -> AuthStatusResponse;
-        /// Returns a user's roles.
-        Idempotent user_get(AuthUserGetRequest) -> AuthUserGetResponse;
-        /// Lists the users.
-        Idempotent user_list(AuthUserListRequest) -> AuthUserListResponse;
-        /// Deletes a user.
-        Unsent user_delete(AuthUserDeleteRequest) -> AuthUserDeleteResponse;
-        /// Grants a role to a user.
-        Unsent user_grant_role(AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse;
-        /// Revokes a role from a user.
-        Unsent user_revoke_role(AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse;
-        /// Adds a role.
-        Unsent role_add(AuthRoleAddRequest) -> AuthRoleAddResponse;
-        /// Returns a role's permissions.
-        Idempotent role_get(AuthRoleGetRequest) -> AuthRoleGetResponse;
-        /// Lists the roles.
-        Idempotent role_list(AuthRoleListRequest) -> AuthRoleListResponse;
-        /// Deletes a role.
-        Unsent role_delete(AuthRoleDeleteRequest) -> AuthRoleDeleteResponse;
-        /// Grants a permission to a role.
-        Unsent role_grant_permission(AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse;
-        /// Revokes a permission from a role.
-        Unsent role_revoke_permission(AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse;
-    }
-    LockClient {
-        /// Acquires a lock through the server. [`crate::Mutex`] also survives a lost connection.
-        Unsent lock(v3lockpb::LockRequest) -> v3lockpb::LockResponse;
-        /// Releases a lock.
-        Unsent unlock(v3lockpb::UnlockRequest) -> v3lockpb::UnlockResponse;
-    }
-    ElectionClient {
-        /// Campaigns through the server. [`crate::Election`] also survives a lost connection.
-        Unsent campaign(v3electionpb::CampaignRequest) -> v3electionpb::CampaignResponse;
-        /// Changes the leader's proclaimed value.
-        Unsent proclaim(v3electionpb::ProclaimRequest) -> v3electionpb::ProclaimResponse;
-        /// Returns the leader.
-        Idempotent leader(v3electionpb::LeaderRequest) -> v3electionpb::LeaderResponse;
-        /// Resigns from leadership.
-        Unsent resign(v3electionpb::ResignRequest) -> v3electionpb::ResignResponse;
-    }
-    ConsoleClient {
-        /// Returns the children of a prefix.
-        Idempotent tree(console::TreeRequest) -> console::TreeResponse;
-        /// Returns a version of a key, decoded for display.
-        Idempotent value(console::ValueRequest) -> console::ValueResponse;
-        /// Returns locks and elections.
-        Idempotent locks(console::LocksRequest) -> console::LocksResponse;
-        /// Returns the latest slow requests to the endpoint.
-        Idempotent slow_requests(console::SlowRequestsRequest) -> console::SlowRequestsResponse;
-    }
-    AttributionClient {
-        /// Returns the users and times of changes.
-        #[doc(hidden)]
-        Idempotent authors(attribution::AuthorsRequest) -> attribution::AuthorsResponse;
-        /// Returns the owners of leases and leased keys.
-        #[doc(hidden)]
-        Idempotent owners(attribution::OwnersRequest) -> attribution::OwnersResponse;
-        /// Returns the leased keys under a prefix.
-        #[doc(hidden)]
-        Idempotent leased_keys(attribution::LeasedKeysRequest) -> attribution::LeasedKeysResponse;
-        /// Returns the users and prefixes that cause the most load.
-        #[doc(hidden)]
-        Idempotent load(attribution::LoadRequest) -> attribution::LoadResponse;
-        /// Returns the largest children of a prefix, including their history.
-        #[doc(hidden)]
-        Idempotent sizes(attribution::SizesRequest) -> attribution::SizesResponse;
-        /// Returns the watchers of a key.
-        #[doc(hidden)]
-        Idempotent watchers(attribution::WatchersRequest) -> attribution::WatchersResponse;
-        /// Returns the revisions that make up one change.
-        #[doc(hidden)]
-        Idempotent describe_change(attribution::DescribeChangeRequest) -> attribution::DescribeChangeResponse;
-    }
-    SitesClient {
-        /// Takes the next step of a switch to other voters. The endpoint must be the leader.
-        Unsent switch(sites::SwitchRequest) -> sites::SwitchResponse;
     }
 }
 
@@ -238,34 +137,6 @@ status_calls! {
     SitesClient state(sites::StateRequest) -> sites::StateResponse;
 }
 
-macro_rules! streams {
-    ($($(#[$doc:meta])* $client:ident $name:ident($request:ty) -> $answer:ty;)*) => {
-        impl Client {
-            $(
-                $(#[$doc])*
-                pub async fn $name(&self, request: $request) -> Result<Streaming<$answer>> {
-                    let bytes_max = self.options().response_bytes_max;
-                    self.open(request, move |channel, request| async move {
-                        $client::new(channel).max_decoding_message_size(bytes_max).$name(request).await
-                    })
-                    .await
-                }
-            )*
-        }
-    };
-}
-
-streams! {
-    /// Reads keys in chunks, all at one revision.
-    KvClient range_stream(RangeRequest) -> RangeStreamResponse;
-    /// Searches keys and values.
-    ConsoleClient search(console::SearchRequest) -> console::SearchResponse;
-    /// Returns the changes of a key or prefix, newest first.
-    ConsoleClient history(console::HistoryRequest) -> console::HistoryResponse;
-    /// Returns the keys that differ between two revisions.
-    ConsoleClient diff(console::DiffRequest) -> console::DiffResponse;
-}
-
 impl Client {
     /// Returns the state of the cluster and its problems, as a member with a leader sees it if the endpoints have one.
     pub async fn overview(&self, request: console::OverviewRequest) -> Result<console::OverviewResponse> {
@@ -289,6 +160,15 @@ impl Client {
     pub async fn promote_site(&self, request: sites::PromoteRequest) -> Result<sites::PromoteResponse> {
         let promote = |channel, request| async move { SitesClient::new(channel).promote(request).await };
         self.for_status().unary(Retry::Unsent, request, promote).await
+    }
+
+    /// Defragments the storage of the endpoint.
+    pub async fn defragment(&self, request: DefragmentRequest) -> Result<DefragmentResponse> {
+        // It has an effect, but a second run changes nothing.
+        self.unary(Retry::Idempotent, request, |channel, request| async move {
+            MaintenanceClient::new(channel).defragment(request).await
+        })
+        .await
     }
 
     /// Lists, raises or clears alarms.

@@ -4,6 +4,7 @@
 //! It does not compile either if a row contradicts itself, such as a stream of keys whose permission is checked once.
 
 mod legacy;
+mod presets;
 mod rules;
 mod table;
 
@@ -54,7 +55,7 @@ const _: () = {
     }
 };
 
-/// Panics if the columns of a row contradict each other.
+/// Panics if the fields of a row contradict each other.
 const fn check_row(method: Rpc) {
     let rules = method.rules();
     let is_stream = !matches!(method.kind(), Kind::Unary);

@@ -1,4 +1,4 @@
-//! Columns of the table of methods.
+//! The rules that each row of the table of methods has.
 
 /// How the calls of a method are checked, counted and recorded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,17 +1,40 @@
-//! One row for each method. The columns are its [`Kind`], the fields of [`Rules`], and its paths in the JSON gateway, below
-//! `/v3/`. No column has a default.
+//! One row for each method, below its service.
+//!
+//! | Field | Meaning |
+//! | --- | --- |
+//! | `name` | The name in proto/ |
+//! | `kind` | The streaming type, see [`Kind`] |
+//! | `json` | The paths in the JSON gateway, below `/v3/`. Without one, only gRPC has the method |
+//! | `rules` | How calls are checked, counted and recorded: one of the presets, and the fields of [`Rules`] that differ from it |
+//! | `client` | The method of our client, with its documentation. Left out if the client needs more than a plain call |
+//!
+//! Our client repeats a call whose outcome is unknown only if the rules say that the method has no effect.
+//!
+//! A service with `client` fields also names the client that tonic generates for it, and the module of its package.
 
 use super::Kind;
-use super::rules::{
-    Cache, Effect, Keys, Learners, Memory, Namespace, Permission, Quorum, Quota, Recheck, RequestType, Rules,
-};
+use super::presets::*;
+use super::rules::*;
 
 macro_rules! methods {
-    ($($service:ident $service_name:literal { $(
-        $method:ident $method_name:literal $kind:ident $keys:ident $permission:ident $recheck:ident $memory:ident
-        $quota:ident $audit:ident $effect:ident $namespace:ident $cache:ident $quorum:ident $learners:ident
-        [$($json_path:literal),*],
-    )* })*) => {
+    ($($service:ident $service_name:literal $(via $module:ident::$client:ident in $($package:ident)::+)? {
+        $($method:ident {
+            name: $method_name:literal, kind: $kind:ident, json: [$($json_path:literal),*],
+            rules: $rules:expr,
+            $($(#[$doc:meta])* client: $function:ident($request:ident) -> $response:ident,)?
+        })*
+    })*) => {
+        /// Invokes a macro for each service, with the `client` fields of its rows.
+        #[macro_export]
+        macro_rules! for_each_client {
+            ($then:ident) => {
+                $($then! {
+                    $($($package)::+, $module::$client;)?
+                    $($([$(#[$doc])* $method $kind $function($request) -> $response])?)*
+                })*
+            };
+        }
+
         /// A gRPC service.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         #[doc(hidden)]
@@ -78,19 +101,7 @@ macro_rules! methods {
 
             /// Returns how calls of the method are checked, counted and recorded.
             pub const fn rules(self) -> &'static Rules {
-                const RULES: &[Rules] = &[$($(Rules {
-                    keys: Keys::$keys,
-                    permission: Permission::$permission,
-                    recheck: Recheck::$recheck,
-                    memory: Memory::$memory,
-                    quota: Quota::$quota,
-                    audit: RequestType::$audit,
-                    effect: Effect::$effect,
-                    namespace: Namespace::$namespace,
-                    cache: Cache::$cache,
-                    quorum: Quorum::$quorum,
-                    learners: Learners::$learners,
-                },)*)*];
+                const RULES: &[Rules] = &[$($($rules,)*)*];
                 &RULES[self as usize]
             }
         }
@@ -98,120 +109,504 @@ macro_rules! methods {
 }
 
 methods! {
-    Kv "etcdserverpb.KV" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        Range "Range"                               Unary        Request Keys       Never     Collected Requests Read        None   Prefixed  Kept    Request Served   ["kv/range"],
-        Put "Put"                                   Unary        Request Keys       Never     Collected Space    Write       Atomic Prefixed  Keys    Always  Refused  ["kv/put"],
-        Txn "Txn"                                   Unary        Request Keys       Never     Collected Space    Write       Atomic Prefixed  Keys    Request Refused  ["kv/txn"],
-        DeleteRange "DeleteRange"                   Unary        Request Keys       Never     Collected Requests Write       Atomic Prefixed  Keys    Always  Refused  ["kv/deleterange"],
-        Compact "Compact"                           Unary        None    Root       Never     Encoded   Requests Maintenance Atomic Refused   Cleared Always  Refused  ["kv/compaction"],
-        RangeStream "RangeStream"                   ServerStream Request Keys       Responses Streamed  Requests Read        None   Refused   Kept    Request Served   [],
+    Kv "etcdserverpb.KV" via kv_client::KvClient in etcdserverpb {
+        Range {
+            name: "Range", kind: Unary, json: ["kv/range"],
+            rules: Rules {
+                memory: Memory::Collected,
+                quorum: Quorum::Request,
+                learners: Learners::Served,
+                ..READ_KEYS
+            },
+            /// Reads keys.
+            client: range(RangeRequest) -> RangeResponse,
+        }
+        Put {
+            name: "Put", kind: Unary, json: ["kv/put"],
+            rules: Rules { memory: Memory::Collected, quota: Quota::Space, cache: Cache::Keys, ..WRITE_KEYS },
+            /// Writes a key.
+            client: put(PutRequest) -> PutResponse,
+        }
+        Txn {
+            name: "Txn", kind: Unary, json: ["kv/txn"],
+            rules: Rules {
+                memory: Memory::Collected,
+                quota: Quota::Space,
+                cache: Cache::Keys,
+                quorum: Quorum::Request,
+                ..WRITE_KEYS
+            },
+            /// Executes a transaction: compares, then one of two lists of operations, all at one revision.
+            client: txn(TxnRequest) -> TxnResponse,
+        }
+        DeleteRange {
+            name: "DeleteRange", kind: Unary, json: ["kv/deleterange"],
+            rules: Rules { memory: Memory::Collected, cache: Cache::Keys, ..WRITE_KEYS },
+            /// Deletes keys.
+            client: delete_range(DeleteRangeRequest) -> DeleteRangeResponse,
+        }
+        Compact {
+            name: "Compact", kind: Unary, json: ["kv/compaction"],
+            rules: Rules { namespace: Namespace::Refused, cache: Cache::Cleared, ..CHANGE_CLUSTER },
+            /// Compacts the event history up to a revision.
+            client: compact(CompactionRequest) -> CompactionResponse,
+        }
+        RangeStream {
+            name: "RangeStream", kind: ServerStream, json: [],
+            rules: Rules {
+                recheck: Recheck::Responses,
+                memory: Memory::Streamed,
+                namespace: Namespace::Refused,
+                quorum: Quorum::Request,
+                learners: Learners::Served,
+                ..READ_KEYS
+            },
+            /// Reads keys in chunks, all at one revision.
+            client: range_stream(RangeRequest) -> RangeStreamResponse,
+        }
     }
     Watch "etcdserverpb.Watch" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        Watch "Watch"                               BidiStream   Request Keys       Steps     Own       Bytes    Read        None   Prefixed  Kept    Always  Refused  ["watch"],
+        Watch {
+            name: "Watch", kind: BidiStream, json: ["watch"],
+            rules: Rules { recheck: Recheck::Steps, memory: Memory::Own, quota: Quota::Bytes, ..READ_KEYS },
+        }
     }
-    Lease "etcdserverpb.Lease" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        LeaseKeepAlive "LeaseKeepAlive"             BidiStream   None    User       Steps     Own       Bytes    Write       Steps  NoKeys    Kept    Leader  Refused  ["lease/keepalive"],
-        LeaseGrant "LeaseGrant"                     Unary        None    User       Never     Encoded   Requests Write       Atomic NoKeys    Kept    Always  Refused  ["lease/grant"],
-        LeaseRevoke "LeaseRevoke"                   Unary        Any     User       Never     Encoded   Requests Write       Atomic Prefixed  Cleared Always  Refused  ["lease/revoke", "kv/lease/revoke"],
-        LeaseTimeToLive "LeaseTimeToLive"           Unary        None    User       Never     Encoded   Requests Read        None   Prefixed  Kept    Always  Refused  ["lease/timetolive", "kv/lease/timetolive"],
-        LeaseLeases "LeaseLeases"                   Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Served   ["lease/leases", "kv/lease/leases"],
+    Lease "etcdserverpb.Lease" via lease_client::LeaseClient in etcdserverpb {
+        LeaseKeepAlive {
+            name: "LeaseKeepAlive", kind: BidiStream, json: ["lease/keepalive"],
+            rules: Rules {
+                recheck: Recheck::Steps,
+                memory: Memory::Own,
+                quota: Quota::Bytes,
+                effect: Effect::Steps,
+                quorum: Quorum::Leader,
+                ..CHANGE_LEASE
+            },
+        }
+        LeaseGrant {
+            name: "LeaseGrant", kind: Unary, json: ["lease/grant"],
+            rules: CHANGE_LEASE,
+            /// Grants a lease.
+            client: lease_grant(LeaseGrantRequest) -> LeaseGrantResponse,
+        }
+        LeaseRevoke {
+            name: "LeaseRevoke", kind: Unary, json: ["lease/revoke", "kv/lease/revoke"],
+            rules: Rules {
+                keys: Keys::Any,
+                namespace: Namespace::Prefixed,
+                cache: Cache::Cleared,
+                ..CHANGE_LEASE
+            },
+            /// Revokes a lease and deletes its keys.
+            client: lease_revoke(LeaseRevokeRequest) -> LeaseRevokeResponse,
+        }
+        LeaseTimeToLive {
+            name: "LeaseTimeToLive", kind: Unary, json: ["lease/timetolive", "kv/lease/timetolive"],
+            rules: Rules {
+                namespace: Namespace::Prefixed,
+                quorum: Quorum::Always,
+                learners: Learners::Refused,
+                ..READ_STATE
+            },
+            /// Returns the remaining time of a lease.
+            client: lease_time_to_live(LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse,
+        }
+        LeaseLeases {
+            name: "LeaseLeases", kind: Unary, json: ["lease/leases", "kv/lease/leases"],
+            rules: READ_STATE,
+            /// Lists the leases.
+            client: lease_leases(LeaseLeasesRequest) -> LeaseLeasesResponse,
+        }
     }
-    Cluster "etcdserverpb.Cluster" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        MemberAdd "MemberAdd"                       Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["cluster/member/add"],
-        MemberRemove "MemberRemove"                 Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["cluster/member/remove"],
-        MemberUpdate "MemberUpdate"                 Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["cluster/member/update"],
-        MemberList "MemberList"                     Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    Request Served   ["cluster/member/list"],
-        MemberPromote "MemberPromote"               Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["cluster/member/promote"],
+    Cluster "etcdserverpb.Cluster" via cluster_client::ClusterClient in etcdserverpb {
+        MemberAdd {
+            name: "MemberAdd", kind: Unary, json: ["cluster/member/add"],
+            rules: CHANGE_CLUSTER,
+            /// Adds a member.
+            client: member_add(MemberAddRequest) -> MemberAddResponse,
+        }
+        MemberRemove {
+            name: "MemberRemove", kind: Unary, json: ["cluster/member/remove"],
+            rules: CHANGE_CLUSTER,
+            /// Removes a member.
+            client: member_remove(MemberRemoveRequest) -> MemberRemoveResponse,
+        }
+        MemberUpdate {
+            name: "MemberUpdate", kind: Unary, json: ["cluster/member/update"],
+            rules: CHANGE_CLUSTER,
+            /// Changes a member's peer addresses.
+            client: member_update(MemberUpdateRequest) -> MemberUpdateResponse,
+        }
+        MemberList {
+            name: "MemberList", kind: Unary, json: ["cluster/member/list"],
+            rules: Rules { quorum: Quorum::Request, ..READ_STATE },
+        }
+        MemberPromote {
+            name: "MemberPromote", kind: Unary, json: ["cluster/member/promote"],
+            rules: CHANGE_CLUSTER,
+            /// Promotes a learner to a voter.
+            client: member_promote(MemberPromoteRequest) -> MemberPromoteResponse,
+        }
     }
-    Maintenance "etcdserverpb.Maintenance" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        Alarm "Alarm"                               Unary        None    User       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["maintenance/alarm"],
-        Status "Status"                             Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Served   ["maintenance/status"],
-        Defragment "Defragment"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    None    Served   ["maintenance/defragment"],
-        Hash "Hash"                                 Unary        None    Root       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["maintenance/hash"],
-        HashKv "HashKV"                             Unary        None    Root       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["maintenance/hashkv"],
-        Snapshot "Snapshot"                         ServerStream Any     Root       Responses Own       Requests Maintenance None   Refused   Kept    None    Served   ["maintenance/snapshot"],
-        MoveLeader "MoveLeader"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    None    Refused  ["maintenance/transfer-leadership"],
-        Downgrade "Downgrade"                       Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["maintenance/downgrade"],
+    Maintenance "etcdserverpb.Maintenance" via maintenance_client::MaintenanceClient in etcdserverpb {
+        Alarm {
+            name: "Alarm", kind: Unary, json: ["maintenance/alarm"],
+            rules: Rules { permission: Permission::User, ..CHANGE_CLUSTER },
+        }
+        Status {
+            name: "Status", kind: Unary, json: ["maintenance/status"],
+            rules: READ_STATE,
+        }
+        Defragment {
+            name: "Defragment", kind: Unary, json: ["maintenance/defragment"],
+            rules: Rules { quorum: Quorum::None, learners: Learners::Served, ..CHANGE_CLUSTER },
+        }
+        Hash {
+            name: "Hash", kind: Unary, json: ["maintenance/hash"],
+            rules: Rules { permission: Permission::Root, ..REPORT },
+            /// Returns the hash of the endpoint's store.
+            client: hash(HashRequest) -> HashResponse,
+        }
+        HashKv {
+            name: "HashKV", kind: Unary, json: ["maintenance/hashkv"],
+            rules: Rules { permission: Permission::Root, ..REPORT },
+            /// Returns the hash of the endpoint's keys up to a revision.
+            client: hash_kv(HashKvRequest) -> HashKvResponse,
+        }
+        Snapshot {
+            name: "Snapshot", kind: ServerStream, json: ["maintenance/snapshot"],
+            rules: Rules {
+                keys: Keys::Any,
+                permission: Permission::Root,
+                recheck: Recheck::Responses,
+                memory: Memory::Own,
+                audit: RequestType::Maintenance,
+                ..REPORT
+            },
+        }
+        MoveLeader {
+            name: "MoveLeader", kind: Unary, json: ["maintenance/transfer-leadership"],
+            rules: Rules { quorum: Quorum::None, ..CHANGE_CLUSTER },
+            /// Transfers leadership. The endpoint must be the leader.
+            client: move_leader(MoveLeaderRequest) -> MoveLeaderResponse,
+        }
+        Downgrade {
+            name: "Downgrade", kind: Unary, json: ["maintenance/downgrade"],
+            rules: CHANGE_CLUSTER,
+            /// Validates, enables or cancels a downgrade.
+            client: downgrade(DowngradeRequest) -> DowngradeResponse,
+        }
     }
-    Auth "etcdserverpb.Auth" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        AuthEnable "AuthEnable"                     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/enable"],
-        AuthDisable "AuthDisable"                   Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/disable"],
-        AuthStatus "AuthStatus"                     Unary        None    Anyone     Never     Encoded   Requests Read        None   NoKeys    Kept    Always  Refused  ["auth/status"],
-        Authenticate "Authenticate"                 Unary        None    Anyone     Never     Encoded   Requests Login       None   NoKeys    Kept    Always  Served   ["auth/authenticate"],
-        UserAdd "UserAdd"                           Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/user/add"],
-        UserGet "UserGet"                           Unary        None    User       Never     Encoded   Requests Permissions None   NoKeys    Kept    Always  Refused  ["auth/user/get"],
-        UserList "UserList"                         Unary        None    Root       Never     Encoded   Requests Permissions None   NoKeys    Kept    Always  Refused  ["auth/user/list"],
-        UserDelete "UserDelete"                     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/user/delete"],
-        UserChangePassword "UserChangePassword"     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/user/changepw"],
-        UserGrantRole "UserGrantRole"               Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/user/grant"],
-        UserRevokeRole "UserRevokeRole"             Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/user/revoke"],
-        RoleAdd "RoleAdd"                           Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/role/add"],
-        RoleGet "RoleGet"                           Unary        None    User       Never     Encoded   Requests Permissions None   FullNames Kept    Always  Refused  ["auth/role/get"],
-        RoleList "RoleList"                         Unary        None    Root       Never     Encoded   Requests Permissions None   NoKeys    Kept    Always  Refused  ["auth/role/list"],
-        RoleDelete "RoleDelete"                     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/role/delete"],
-        RoleGrantPermission "RoleGrantPermission"   Unary        Request Root       Never     Encoded   Requests Permissions Steps  FullNames Cleared Always  Refused  ["auth/role/grant"],
-        RoleRevokePermission "RoleRevokePermission" Unary        Request Root       Never     Encoded   Requests Permissions Atomic FullNames Cleared Always  Refused  ["auth/role/revoke"],
+    Auth "etcdserverpb.Auth" via auth_client::AuthClient in etcdserverpb {
+        AuthEnable {
+            name: "AuthEnable", kind: Unary, json: ["auth/enable"],
+            rules: CHANGE_ACCESS,
+            /// Enables authentication.
+            client: auth_enable(AuthEnableRequest) -> AuthEnableResponse,
+        }
+        AuthDisable {
+            name: "AuthDisable", kind: Unary, json: ["auth/disable"],
+            rules: CHANGE_ACCESS,
+            /// Disables authentication.
+            client: auth_disable(AuthDisableRequest) -> AuthDisableResponse,
+        }
+        AuthStatus {
+            name: "AuthStatus", kind: Unary, json: ["auth/status"],
+            rules: Rules { permission: Permission::Anyone, audit: RequestType::Read, ..READ_ACCESS },
+            /// Returns whether authentication is enabled.
+            client: auth_status(AuthStatusRequest) -> AuthStatusResponse,
+        }
+        Authenticate {
+            name: "Authenticate", kind: Unary, json: ["auth/authenticate"],
+            rules: Rules {
+                permission: Permission::Anyone,
+                audit: RequestType::Login,
+                learners: Learners::Served,
+                ..READ_ACCESS
+            },
+        }
+        UserAdd {
+            name: "UserAdd", kind: Unary, json: ["auth/user/add"],
+            rules: CHANGE_ACCESS,
+        }
+        UserGet {
+            name: "UserGet", kind: Unary, json: ["auth/user/get"],
+            rules: Rules { permission: Permission::User, ..READ_ACCESS },
+            /// Returns a user's roles.
+            client: user_get(AuthUserGetRequest) -> AuthUserGetResponse,
+        }
+        UserList {
+            name: "UserList", kind: Unary, json: ["auth/user/list"],
+            rules: READ_ACCESS,
+            /// Lists the users.
+            client: user_list(AuthUserListRequest) -> AuthUserListResponse,
+        }
+        UserDelete {
+            name: "UserDelete", kind: Unary, json: ["auth/user/delete"],
+            rules: CHANGE_ACCESS,
+            /// Deletes a user.
+            client: user_delete(AuthUserDeleteRequest) -> AuthUserDeleteResponse,
+        }
+        UserChangePassword {
+            name: "UserChangePassword", kind: Unary, json: ["auth/user/changepw"],
+            rules: CHANGE_ACCESS,
+        }
+        UserGrantRole {
+            name: "UserGrantRole", kind: Unary, json: ["auth/user/grant"],
+            rules: CHANGE_ACCESS,
+            /// Grants a role to a user.
+            client: user_grant_role(AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse,
+        }
+        UserRevokeRole {
+            name: "UserRevokeRole", kind: Unary, json: ["auth/user/revoke"],
+            rules: CHANGE_ACCESS,
+            /// Revokes a role from a user.
+            client: user_revoke_role(AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse,
+        }
+        RoleAdd {
+            name: "RoleAdd", kind: Unary, json: ["auth/role/add"],
+            rules: CHANGE_ACCESS,
+            /// Adds a role.
+            client: role_add(AuthRoleAddRequest) -> AuthRoleAddResponse,
+        }
+        RoleGet {
+            name: "RoleGet", kind: Unary, json: ["auth/role/get"],
+            rules: Rules { permission: Permission::User, namespace: Namespace::FullNames, ..READ_ACCESS },
+            /// Returns a role's permissions.
+            client: role_get(AuthRoleGetRequest) -> AuthRoleGetResponse,
+        }
+        RoleList {
+            name: "RoleList", kind: Unary, json: ["auth/role/list"],
+            rules: READ_ACCESS,
+            /// Lists the roles.
+            client: role_list(AuthRoleListRequest) -> AuthRoleListResponse,
+        }
+        RoleDelete {
+            name: "RoleDelete", kind: Unary, json: ["auth/role/delete"],
+            rules: CHANGE_ACCESS,
+            /// Deletes a role.
+            client: role_delete(AuthRoleDeleteRequest) -> AuthRoleDeleteResponse,
+        }
+        RoleGrantPermission {
+            name: "RoleGrantPermission", kind: Unary, json: ["auth/role/grant"],
+            rules: Rules {
+                keys: Keys::Request,
+                effect: Effect::Steps,
+                namespace: Namespace::FullNames,
+                ..CHANGE_ACCESS
+            },
+            /// Grants a permission to a role.
+            client: role_grant_permission(AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse,
+        }
+        RoleRevokePermission {
+            name: "RoleRevokePermission", kind: Unary, json: ["auth/role/revoke"],
+            rules: Rules { keys: Keys::Request, namespace: Namespace::FullNames, ..CHANGE_ACCESS },
+            /// Revokes a permission from a role.
+            client: role_revoke_permission(AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse,
+        }
     }
-    Lock "v3lockpb.Lock" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        Lock "Lock"                                 Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  Prefixed  Cleared Always  Refused  ["lock/lock"],
-        Unlock "Unlock"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic Prefixed  Cleared Always  Refused  ["lock/unlock"],
+    Lock "v3lockpb.Lock" via lock_client::LockClient in v3lockpb {
+        Lock {
+            name: "Lock", kind: Unary, json: ["lock/lock"],
+            rules: JOIN_QUEUE,
+            /// Acquires a lock through the server. [`crate::Mutex`] also survives a lost connection.
+            client: lock(LockRequest) -> LockResponse,
+        }
+        Unlock {
+            name: "Unlock", kind: Unary, json: ["lock/unlock"],
+            rules: WRITE_KEYS,
+            /// Releases a lock.
+            client: unlock(UnlockRequest) -> UnlockResponse,
+        }
     }
-    Election "v3electionpb.Election" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        Campaign "Campaign"                         Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  Prefixed  Cleared Always  Refused  ["election/campaign"],
-        Proclaim "Proclaim"                         Unary        Request Keys       Steps     Encoded   Space    Write       Steps  Prefixed  Cleared Always  Refused  ["election/proclaim"],
-        Leader "Leader"                             Unary        Queue   Keys       Never     Encoded   Requests Read        None   Prefixed  Kept    Always  Refused  ["election/leader"],
-        Observe "Observe"                           Subscription Queue   Keys       Responses Streamed  Requests Read        None   Prefixed  Kept    Always  Refused  ["election/observe"],
-        Resign "Resign"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic Prefixed  Cleared Always  Refused  ["election/resign"],
+    Election "v3electionpb.Election" via election_client::ElectionClient in v3electionpb {
+        Campaign {
+            name: "Campaign", kind: Unary, json: ["election/campaign"],
+            rules: JOIN_QUEUE,
+            /// Campaigns through the server. [`crate::Election`] also survives a lost connection.
+            client: campaign(CampaignRequest) -> CampaignResponse,
+        }
+        Proclaim {
+            name: "Proclaim", kind: Unary, json: ["election/proclaim"],
+            rules: Rules {
+                recheck: Recheck::Steps,
+                quota: Quota::Space,
+                effect: Effect::Steps,
+                ..WRITE_KEYS
+            },
+            /// Changes the leader's proclaimed value.
+            client: proclaim(ProclaimRequest) -> ProclaimResponse,
+        }
+        Leader {
+            name: "Leader", kind: Unary, json: ["election/leader"],
+            rules: Rules { keys: Keys::Queue, ..READ_KEYS },
+            /// Returns the leader.
+            client: leader(LeaderRequest) -> LeaderResponse,
+        }
+        Observe {
+            name: "Observe", kind: Subscription, json: ["election/observe"],
+            rules: Rules {
+                keys: Keys::Queue,
+                recheck: Recheck::Responses,
+                memory: Memory::Streamed,
+                ..READ_KEYS
+            },
+        }
+        Resign {
+            name: "Resign", kind: Unary, json: ["election/resign"],
+            rules: WRITE_KEYS,
+            /// Resigns from leadership.
+            client: resign(ResignRequest) -> ResignResponse,
+        }
     }
-    Console "quorate.console.v1.Console" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        ConsoleOverview "Overview"                  Unary        None    User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/overview"],
-        ConsoleTree "Tree"                          Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/tree"],
-        ConsoleValue "Value"                        Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/value"],
-        ConsoleSearch "Search"                      ServerStream Request Visible    Responses Own       Requests Read        None   Refused   Kept    None    Served   ["console/search"],
-        ConsoleHistory "History"                    ServerStream Request Visible    Responses Own       Requests Read        None   Refused   Kept    None    Served   ["console/history"],
-        ConsoleDiff "Diff"                          ServerStream Request Visible    Responses Own       Requests Read        None   Refused   Kept    None    Served   ["console/diff"],
-        ConsoleLocks "Locks"                        Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/locks"],
-        ConsoleSlowRequests "SlowRequests"          Unary        None    User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/slow-requests"],
+    Console "quorate.console.v1.Console" via console_client::ConsoleClient in quorate::console::v1 {
+        ConsoleOverview {
+            name: "Overview", kind: Unary, json: ["console/overview"],
+            rules: REPORT,
+        }
+        ConsoleTree {
+            name: "Tree", kind: Unary, json: ["console/tree"],
+            rules: EXPLORE_KEYS,
+            /// Returns the children of a prefix.
+            client: tree(TreeRequest) -> TreeResponse,
+        }
+        ConsoleValue {
+            name: "Value", kind: Unary, json: ["console/value"],
+            rules: EXPLORE_KEYS,
+            /// Returns a version of a key, decoded for display.
+            client: value(ValueRequest) -> ValueResponse,
+        }
+        ConsoleSearch {
+            name: "Search", kind: ServerStream, json: ["console/search"],
+            rules: Rules { recheck: Recheck::Responses, memory: Memory::Own, ..EXPLORE_KEYS },
+            /// Searches keys and values.
+            client: search(SearchRequest) -> SearchResponse,
+        }
+        ConsoleHistory {
+            name: "History", kind: ServerStream, json: ["console/history"],
+            rules: Rules { recheck: Recheck::Responses, memory: Memory::Own, ..EXPLORE_KEYS },
+            /// Returns the changes of a key or prefix, newest first.
+            client: history(HistoryRequest) -> HistoryResponse,
+        }
+        ConsoleDiff {
+            name: "Diff", kind: ServerStream, json: ["console/diff"],
+            rules: Rules { recheck: Recheck::Responses, memory: Memory::Own, ..EXPLORE_KEYS },
+            /// Returns the keys that differ between two revisions.
+            client: diff(DiffRequest) -> DiffResponse,
+        }
+        ConsoleLocks {
+            name: "Locks", kind: Unary, json: ["console/locks"],
+            rules: EXPLORE_KEYS,
+            /// Returns locks and elections.
+            client: locks(LocksRequest) -> LocksResponse,
+        }
+        ConsoleSlowRequests {
+            name: "SlowRequests", kind: Unary, json: ["console/slow-requests"],
+            rules: REPORT,
+            /// Returns the latest slow requests to the endpoint.
+            client: slow_requests(SlowRequestsRequest) -> SlowRequestsResponse,
+        }
     }
-    Attribution "quorate.attribution.v1.Attribution" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        Authors "Authors"                           Unary        Request User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/authors"],
-        Owners "Owners"                             Unary        Request User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/owners"],
-        LeasedKeys "LeasedKeys"                     Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/leased-keys"],
-        Load "Load"                                 Unary        None    User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/load"],
-        Sizes "Sizes"                               Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/sizes"],
-        Watchers "Watchers"                         Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/watchers"],
-        PreviewImport "PreviewImport"               Unary        None    User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/preview-import"],
-        PreviewRollback "PreviewRollback"           Unary        Request User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/preview-rollback"],
-        DescribeChange "DescribeChange"             Unary        None    User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/describe-change"],
+    Attribution "quorate.attribution.v1.Attribution"
+        via attribution_client::AttributionClient in quorate::attribution::v1 {
+        Authors {
+            name: "Authors", kind: Unary, json: ["console/authors"],
+            rules: Rules { keys: Keys::Request, ..REPORT },
+            /// Returns the users and times of changes.
+            #[doc(hidden)]
+            client: authors(AuthorsRequest) -> AuthorsResponse,
+        }
+        Owners {
+            name: "Owners", kind: Unary, json: ["console/owners"],
+            rules: Rules { keys: Keys::Request, ..REPORT },
+            /// Returns the owners of leases and leased keys.
+            #[doc(hidden)]
+            client: owners(OwnersRequest) -> OwnersResponse,
+        }
+        LeasedKeys {
+            name: "LeasedKeys", kind: Unary, json: ["console/leased-keys"],
+            rules: EXPLORE_KEYS,
+            /// Returns the leased keys under a prefix.
+            #[doc(hidden)]
+            client: leased_keys(LeasedKeysRequest) -> LeasedKeysResponse,
+        }
+        Load {
+            name: "Load", kind: Unary, json: ["console/load"],
+            rules: REPORT,
+            /// Returns the users and prefixes that cause the most load.
+            #[doc(hidden)]
+            client: load(LoadRequest) -> LoadResponse,
+        }
+        Sizes {
+            name: "Sizes", kind: Unary, json: ["console/sizes"],
+            rules: EXPLORE_KEYS,
+            /// Returns the largest children of a prefix, including their history.
+            #[doc(hidden)]
+            client: sizes(SizesRequest) -> SizesResponse,
+        }
+        Watchers {
+            name: "Watchers", kind: Unary, json: ["console/watchers"],
+            rules: EXPLORE_KEYS,
+            /// Returns the watchers of a key.
+            #[doc(hidden)]
+            client: watchers(WatchersRequest) -> WatchersResponse,
+        }
+        PreviewImport {
+            name: "PreviewImport", kind: Unary, json: ["console/preview-import"],
+            rules: REPORT,
+        }
+        PreviewRollback {
+            name: "PreviewRollback", kind: Unary, json: ["console/preview-rollback"],
+            rules: Rules { keys: Keys::Request, ..REPORT },
+        }
+        DescribeChange {
+            name: "DescribeChange", kind: Unary, json: ["console/describe-change"],
+            rules: REPORT,
+            /// Returns the revisions that make up one change.
+            #[doc(hidden)]
+            client: describe_change(DescribeChangeRequest) -> DescribeChangeResponse,
+        }
     }
-    Sites "quorate.sites.v1.Sites" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        SiteState "State"                           Unary        None    User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   [],
-        SiteSwitch "Switch"                         Unary        None    Root       Never     Encoded   Requests Maintenance Atomic Refused   Kept    None    Refused  [],
-        SitePromote "Promote"                       Unary        None    Root       Never     Encoded   Requests Maintenance Atomic Refused   Kept    None    Refused  [],
+    Sites "quorate.sites.v1.Sites" via sites_client::SitesClient in quorate::sites::v1 {
+        SiteState {
+            name: "State", kind: Unary, json: [],
+            rules: REPORT,
+        }
+        SiteSwitch {
+            name: "Switch", kind: Unary, json: [],
+            rules: Rules { namespace: Namespace::Refused, quorum: Quorum::None, ..CHANGE_CLUSTER },
+            /// Takes the next step of a switch to other voters. The endpoint must be the leader.
+            client: switch(SwitchRequest) -> SwitchResponse,
+        }
+        SitePromote {
+            name: "Promote", kind: Unary, json: [],
+            rules: Rules { namespace: Namespace::Refused, quorum: Quorum::None, ..CHANGE_CLUSTER },
+        }
     }
     Health "grpc.health.v1.Health" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        HealthCheck "Check"                         Unary        None    Anyone     Never     Encoded   None     Read        None   NoKeys    Kept    None    Served   [],
-        HealthList "List"                           Unary        None    Anyone     Never     Encoded   None     Read        None   NoKeys    Kept    None    Served   [],
-        HealthWatch "Watch"                         Subscription None    Anyone     Never     Streamed  None     Read        None   NoKeys    Kept    None    Served   [],
+        HealthCheck {
+            name: "Check", kind: Unary, json: [],
+            rules: PUBLIC,
+        }
+        HealthList {
+            name: "List", kind: Unary, json: [],
+            rules: PUBLIC,
+        }
+        HealthWatch {
+            name: "Watch", kind: Subscription, json: [],
+            rules: Rules { memory: Memory::Streamed, ..PUBLIC },
+        }
     }
     Reflection "grpc.reflection.v1.ServerReflection" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        Reflect "ServerReflectionInfo"              BidiStream   None    Anyone     Never     Streamed  Bytes    Read        None   NoKeys    Kept    None    Served   [],
+        Reflect {
+            name: "ServerReflectionInfo", kind: BidiStream, json: [],
+            rules: Rules { memory: Memory::Streamed, quota: Quota::Bytes, ..PUBLIC },
+        }
     }
     ReflectionAlpha "grpc.reflection.v1alpha.ServerReflection" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
-        ReflectAlpha "ServerReflectionInfo"         BidiStream   None    Anyone     Never     Streamed  Bytes    Read        None   NoKeys    Kept    None    Served   [],
+        ReflectAlpha {
+            name: "ServerReflectionInfo", kind: BidiStream, json: [],
+            rules: Rules { memory: Memory::Streamed, quota: Quota::Bytes, ..PUBLIC },
+        }
     }
 }
