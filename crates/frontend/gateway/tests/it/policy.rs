@@ -1,4 +1,7 @@
 //! Authorization: calls every RPC of the descriptors with every kind of caller and compares the results with one table.
+//!
+//! That table is a second opinion on the table of methods, so it must not be derived from it. An RPC without a row has to
+//! accept only root.
 
 use crate::support::{Server, enable_auth, within};
 use bytes::{Buf, BufMut, Bytes};
@@ -10,7 +13,6 @@ use model::pb::quorate::attribution::v1 as attribution;
 use model::pb::quorate::console::v1 as console;
 use model::pb::{v3electionpb as election, v3lockpb as lock};
 use prost::Message;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
@@ -34,7 +36,7 @@ enum Policy {
 use Policy::{Anyone, Root, Users, ValidTokenOrNone};
 
 /// An RPC, its policy, and a request that does no harm if it is accepted.
-type Row = (&'static str, Policy, Vec<u8>);
+type Row<Path = String> = (Path, Policy, Vec<u8>);
 
 /// Leases attached to a key of ada's (`own`) and to another key (`other`).
 struct Leases {
@@ -184,8 +186,21 @@ fn diff(prefix: &str) -> console::DiffRequest {
     }
 }
 
-#[rustfmt::skip]
+/// Returns a row for each RPC.
 fn table(leases: &Leases) -> Vec<Row> {
+    let listed = listed_rows(leases).into_iter();
+    let mut rows = Vec::from_iter(listed.map(|(path, policy, request)| (path.to_owned(), policy, request)));
+    for path in rpc_paths() {
+        if rows.iter().all(|(listed, ..)| *listed != path) {
+            rows.push((path, Root, Vec::new()));
+        }
+    }
+    rows
+}
+
+/// Returns the RPCs that accept other callers than root, or that are tried with a request that is not empty.
+#[rustfmt::skip]
+fn listed_rows(leases: &Leases) -> Vec<Row<&'static str>> {
     let none = Vec::new;
     let user = |name: &str| pb::AuthUserGetRequest { name: name.into() }.encode_to_vec();
     let Leases { own, other, free } = *leases;
@@ -223,22 +238,15 @@ fn table(leases: &Leases) -> Vec<Row> {
         ("/etcdserverpb.Cluster/MemberList", Users, pb::MemberListRequest { linearizable: true }.encode_to_vec()),
         ("/etcdserverpb.Maintenance/Alarm", Root, alarm.encode_to_vec()),
         ("/etcdserverpb.Maintenance/Status", Users, none()),
-        ("/etcdserverpb.Maintenance/Defragment", Root, none()),
-        ("/etcdserverpb.Maintenance/Hash", Root, none()),
-        ("/etcdserverpb.Maintenance/HashKV", Root, none()),
-        ("/etcdserverpb.Maintenance/Snapshot", Root, none()),
         ("/etcdserverpb.Maintenance/MoveLeader", Root, pb::MoveLeaderRequest { target_id: 4711 }.encode_to_vec()),
         ("/etcdserverpb.Maintenance/Downgrade", Root,
             pb::DowngradeRequest { action: 0, version: "3.6.0".into() }.encode_to_vec()),
-        ("/etcdserverpb.Auth/AuthEnable", Root, none()),
-        ("/etcdserverpb.Auth/AuthDisable", Root, none()),
         ("/etcdserverpb.Auth/AuthStatus", ValidTokenOrNone, none()),
         ("/etcdserverpb.Auth/Authenticate", Anyone,
             pb::AuthenticateRequest { name: "ada".into(), password: "ada's".into() }.encode_to_vec()),
         ("/etcdserverpb.Auth/UserAdd", Root,
             pb::AuthUserAddRequest { name: "new".into(), password: "x".into(), ..Default::default() }.encode_to_vec()),
         ("/etcdserverpb.Auth/UserGet", Root, user("root")),
-        ("/etcdserverpb.Auth/UserList", Root, none()),
         ("/etcdserverpb.Auth/UserDelete", Root,
             pb::AuthUserDeleteRequest { name: "no one".into() }.encode_to_vec()),
         ("/etcdserverpb.Auth/UserChangePassword", Root,
@@ -250,7 +258,6 @@ fn table(leases: &Leases) -> Vec<Row> {
             pb::AuthUserRevokeRoleRequest { name: "no one".into(), role: "root".into() }.encode_to_vec()),
         ("/etcdserverpb.Auth/RoleAdd", Root, pb::AuthRoleAddRequest { name: "new".into() }.encode_to_vec()),
         ("/etcdserverpb.Auth/RoleGet", Root, pb::AuthRoleGetRequest { role: "root".into() }.encode_to_vec()),
-        ("/etcdserverpb.Auth/RoleList", Root, none()),
         ("/etcdserverpb.Auth/RoleDelete", Root, pb::AuthRoleDeleteRequest { role: "none".into() }.encode_to_vec()),
         ("/etcdserverpb.Auth/RoleGrantPermission", Root, pb::AuthRoleGrantPermissionRequest {
             name: "none".into(),
@@ -285,8 +292,6 @@ fn table(leases: &Leases) -> Vec<Row> {
             [election::ResignRequest { leader: leader("e", free) }],
         ), none()),
         ("/quorate.sites.v1.Sites/State", Users, none()),
-        ("/quorate.sites.v1.Sites/Switch", Root, none()),
-        ("/quorate.sites.v1.Sites/Promote", Root, none()),
         // These three leave out what the caller may not read.
         ("/quorate.attribution.v1.Attribution/Authors", Users, none()),
         ("/quorate.attribution.v1.Attribution/Owners", Users, none()),
@@ -385,12 +390,7 @@ const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 const DENIED: &str = "etcdserver: permission denied";
 
 /// Returns the authentication or permission error of a call; `None` if it was accepted or failed for another reason.
-async fn auth_error(
-    server: &Server,
-    path: &'static str,
-    request: &[u8],
-    token: Option<&str>,
-) -> Option<String> {
+async fn auth_error(server: &Server, path: &str, request: &[u8], token: Option<&str>) -> Option<String> {
     let mut grpc = tonic::client::Grpc::new(server.channel().await);
     within(grpc.ready()).await.unwrap();
     // Held open: half-closing the call would end a watch before its first response.
@@ -408,7 +408,7 @@ async fn auth_error(
     let keep = (many_requests && !path.starts_with("/grpc.health")).then_some(sender);
     let response = async {
         let mut responses = grpc
-            .streaming(requests, PathAndQuery::from_static(path), Raw)
+            .streaming(requests, PathAndQuery::try_from(path).unwrap(), Raw)
             .await?
             .into_inner();
         responses.message().await
@@ -501,27 +501,20 @@ fn rpc_paths() -> Vec<String> {
     paths
 }
 
-/// Catches: a new RPC without a policy.
+/// Catches: a row with a misspelled path, whose calls would all seem to be accepted.
 #[test]
-fn every_rpc_has_a_policy() {
-    let mut rows: BTreeMap<_, u32> = BTreeMap::new();
-    for (path, ..) in table(&Leases {
+fn every_row_belongs_to_one_rpc() {
+    let leases = Leases {
         own: 1,
         other: 2,
         free: 3,
-    }) {
-        *rows.entry(path.to_owned()).or_default() += 1;
-    }
-    let rpc_paths = rpc_paths();
+    };
+    let mut rows = Vec::from_iter(table(&leases).into_iter().map(|(path, ..)| path));
+    let mut rpc_paths = rpc_paths();
     assert!(rpc_paths.len() >= 53, "{} RPCs", rpc_paths.len());
-    for path in &rpc_paths {
-        assert_eq!(
-            rows.remove(path),
-            Some(1),
-            "one row for {path}, in the table above"
-        );
-    }
-    assert!(rows.is_empty(), "no such RPCs: {rows:?}");
+    rows.sort();
+    rpc_paths.sort();
+    assert_eq!(rows, rpc_paths);
 }
 
 #[tokio::test(flavor = "multi_thread")]
