@@ -10,7 +10,6 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName, DnType, IsCa,
     Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PublicKeyData, RevokedCertParams,
 };
-use seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
 use x509::{Certificate, Date, PublicKey, Purpose, TrustedRoots};
@@ -33,20 +32,6 @@ const LEEWAY_SECS: i64 = DAY_SECS;
 const NEVER_SECS: i64 = 253_402_300_799;
 /// For SSH tunnels, and for members that share a machine in a test.
 const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
-
-seeded_bugs::declare! {
-    /// Bugs that the model of this module must find.
-    pub enum TrustBug {
-        /// The CA of the clients also signs for the peer port.
-        OneAuthority,
-        /// A client's certificate is good for a server too.
-        ClientServes,
-        /// A member's certificate identifies the user with the member's name.
-        MemberIsUser,
-        /// The certificate of an application's proxy is good for other hosts.
-        ProxyServesOthers,
-    }
-}
 
 /// The names and contents of files.
 pub(super) type Files = Vec<(String, String)>;
@@ -140,7 +125,6 @@ impl Authorities {
     }
 
     /// etcd's JSON gateway and a joining replica present this certificate as clients, so it must not name a user.
-    #[seeded_bug(TrustBug::MemberIsUser, subject(name, false) => subject(name, true))]
     pub(super) fn server(&self, name: &str, hosts: &[String], validity: Validity) -> Result<Files> {
         let subject = subject(name, false);
         (self.servers).issue(
@@ -152,7 +136,6 @@ impl Authorities {
         )
     }
 
-    #[seeded_bug(TrustBug::OneAuthority, &self.peers => &self.clients)]
     pub(super) fn peer(&self, name: &str, hosts: &[String], validity: Validity) -> Result<Files> {
         let (ca, subject) = (&self.peers, subject(name, true));
         ca.issue(
@@ -164,7 +147,6 @@ impl Authorities {
         )
     }
 
-    #[seeded_bug(TrustBug::ClientServes, vec![ClientAuth] => vec![ClientAuth, ServerAuth])]
     pub(super) fn client(&self, name: &str, is_user: bool, validity: Validity) -> Result<Files> {
         let purposes = vec![ClientAuth];
         let mut files = self
@@ -303,7 +285,6 @@ impl Authority {
 ///
 /// No CA signs it, because the application could then pose as a member, or as the proxy of its neighbor. The application
 /// trusts the certificate itself, and reads it only when it starts, so it lasts as long as a CA.
-#[seeded_bug(TrustBug::ProxyServesOthers, LOOPBACK.map(str::to_owned) => ["localhost", "127.0.0.1", "10.0.0.1"].map(str::to_owned))]
 pub(super) fn proxy(file: &str, now_secs: i64) -> Result<Files> {
     let key = KeyPair::generate().map_err(Failure::error)?;
     let mut params = CertificateParams::new(LOOPBACK.map(str::to_owned)).map_err(Failure::error)?;

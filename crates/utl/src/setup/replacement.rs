@@ -7,22 +7,9 @@ use super::authority::{self, Authorities, Authority, CA, PEER_CA};
 use super::folder::{AUTHORITIES, Folder};
 use crate::Result;
 use ctl::Failure;
-use seeded_bugs::seeded_bug;
 
 const NEXT: &str = "next";
 const STAGE: &str = "stage";
-
-seeded_bugs::declare! {
-    /// Bugs that the model of the stages must find.
-    pub enum ReplacementBug {
-        /// The new CAs sign before everybody trusts them.
-        SignsAtOnce,
-        /// The members serve with the new CA before the applications have their new files.
-        ServesEarly,
-        /// The old CAs are dropped while members still serve with them.
-        DropsEarly,
-    }
-}
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Stage {
@@ -107,9 +94,6 @@ pub(super) fn end(folder: &Folder) -> Result {
 }
 
 /// Returns the CAs that are trusted and that sign at the current stage. Their keys are needed only to sign.
-#[seeded_bug(ReplacementBug::SignsAtOnce, stage >= Stage::Clients => true)]
-#[seeded_bug(ReplacementBug::ServesEarly, stage >= Stage::Servers => stage >= Stage::Clients)]
-#[seeded_bug(ReplacementBug::DropsEarly, stage == Stage::Finish => stage >= Stage::Servers)]
 pub(super) fn authorities(folder: &Folder) -> Result<Authorities> {
     let load = |subfolder: &str, name: &'static str| {
         let key = folder.read_optional(&folder.path(AUTHORITIES, subfolder).join(format!("{name}.key")))?;

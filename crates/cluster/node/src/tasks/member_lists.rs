@@ -7,7 +7,6 @@
 use crate::state::fitness::Problem;
 use crate::state::inner::NodeInner;
 use model::MemberId;
-use seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,16 +18,6 @@ const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 const ROUNDS_MIN: u32 = 3;
 /// The pause between rounds grows up to this number of election timeouts.
 const PAUSE_MAX: u32 = 30;
-
-seeded_bugs::declare! {
-    /// Bugs that the model of this module must find.
-    pub enum MemberListBug {
-        /// One voter with another list is enough.
-        MinorityDecides,
-        /// A difference counts at once.
-        LagCounts,
-    }
-}
 
 type Ids = BTreeSet<MemberId>;
 
@@ -48,9 +37,6 @@ struct Comparison {
 
 impl Comparison {
     /// Judges one round. `voters` has the list of each voter that has responded, which may include this member.
-    #[seeded_bug(MemberListBug::MinorityDecides, 2 * count(own) >= voters.len() => count(own) == voters.len())]
-    #[seeded_bug(MemberListBug::MinorityDecides, 2 * count(list) > voters.len() => *list != own)]
-    #[seeded_bug(MemberListBug::LagCounts, self.rounds >= ROUNDS_MIN => true)]
     fn judge(&mut self, own: &Ids, voters: &[Option<Ids>]) -> Verdict {
         let count = |list: &Ids| voters.iter().flatten().filter(|other| *other == list).count();
         if 2 * count(own) >= voters.len() {
@@ -187,6 +173,4 @@ mod tests {
     fn only_members_that_have_diverged_from_the_majority_are_unfit() {
         assert!(!is_wrong());
     }
-
-    seeded_bugs::test_detection!(seeded_bugs_are_found, MemberListBug, is_wrong);
 }

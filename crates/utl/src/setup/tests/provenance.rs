@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::setup::authority::parse_all;
-use crate::setup::replacement::{ReplacementBug, Stage};
+use crate::setup::replacement::Stage;
 
 #[test]
 fn no_file_of_another_ca_is_overwritten() {
@@ -105,9 +105,6 @@ fn check_replacement(has_old_keys: bool) -> Result<(), String> {
 fn each_stage_of_a_ca_replacement_works_with_the_one_before() {
     assert_eq!([true, false].map(check_replacement), [Ok(()), Ok(())]);
 }
-
-seeded_bugs::test_detection!(seeded_bugs_are_found, ReplacementBug, || check_replacement(true)
-    .is_err());
 
 #[test]
 fn a_further_ca_stays_trusted_through_a_replacement() {

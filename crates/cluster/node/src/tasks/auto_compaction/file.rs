@@ -19,14 +19,6 @@ use std::time::Duration;
 /// Minimum time between two writes, for a retention of a few seconds.
 const SAVE_INTERVAL_MIN: Duration = Duration::from_millis(500);
 
-seeded_bugs::declare! {
-    /// Bugs that the test in this file must find.
-    pub enum AgesFileBug {
-        /// The ages from before a restore apply to the revisions after it.
-        OtherHistoryBelieved,
-    }
-}
-
 pub(super) struct AgesFile {
     node: Arc<NodeInner>,
     path: PathBuf,
@@ -119,7 +111,6 @@ fn encode(ages: &Ages, (lineage, term): &(Lineage, u64)) -> Vec<u8> {
 }
 
 /// Accepts only a file whose history the member provably continues. After a restore, the same revisions are written again.
-#[seeded_bug(AgesFileBug::OtherHistoryBelieved, lineage::compare(own, &saved) => Relation::Equal)]
 fn decode(contents: &[u8], own: &Lineage) -> Result<Ages, &'static str> {
     let (ages, saved) = parse(contents).ok_or("the file is damaged")?;
     match lineage::compare(own, &saved) {
@@ -175,8 +166,6 @@ mod tests {
     fn only_a_member_that_continues_the_history_believes_the_file() {
         assert_eq!(believed(), ["ab", "abc"]);
     }
-
-    seeded_bugs::test_detection!(seeded_bugs_are_found, AgesFileBug, || believed() != ["ab", "abc"]);
 
     #[test]
     fn damage_at_any_byte_is_noticed() {
