@@ -16,6 +16,15 @@ pub enum ParseError<'a> {
 /// Parses a duration such as `300ms`, `1.5h` or `2h45m`. `0` needs no unit. The maximum is 292 years, Go's range in
 /// nanoseconds. Negative durations are rejected, because no flag needs them.
 pub fn parse(text: &str) -> Result<Duration, ParseError<'_>> {
+    parse_parts(text, false)
+}
+
+/// Like [`parse`], but the duration may begin with days of 24 hours, as in `7d` or `1d12h`, which Go lacks.
+pub fn parse_with_days(text: &str) -> Result<Duration, ParseError<'_>> {
+    parse_parts(text, true)
+}
+
+fn parse_parts(text: &str, mut allows_days: bool) -> Result<Duration, ParseError<'_>> {
     let mut rest = text.strip_prefix('+').unwrap_or(text);
     if rest == "0" {
         return Ok(Duration::ZERO);
@@ -40,8 +49,10 @@ pub fn parse(text: &str) -> Result<Duration, ParseError<'_>> {
             "s" => 1_000_000_000,
             "m" => 60_000_000_000,
             "h" => 3_600_000_000_000,
+            "d" if allows_days => 86_400_000_000_000,
             unit => return Err(ParseError::UnknownUnit(unit)),
         };
+        allows_days = false;
         rest = &rest[unit_len..];
         total = nanos(number, unit)
             .and_then(|nanos| total.checked_add(nanos))
@@ -62,7 +73,7 @@ fn nanos(number: &str, unit: u64) -> Option<u64> {
     if !part.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
-    // Digits after the eighteenth are below a nanosecond, even for hours.
+    // Digits after the eighteenth are below a nanosecond, even for days.
     let part = &part[..part.len().min(18)];
     if !part.is_empty() {
         let scaled = u128::from(part.parse::<u64>().ok()?) * u128::from(unit) / 10u128.pow(part.len() as u32);
@@ -149,5 +160,23 @@ mod tests {
         }
         assert_eq!(parse("5m3"), Err(ParseError::MissingUnit));
         assert_eq!(parse("5 s"), Err(ParseError::UnknownUnit(" s")));
+    }
+
+    #[test]
+    fn days_have_24_hours_and_come_first() {
+        for (text, hours) in [
+            ("7d", 168),
+            ("+7d", 168),
+            ("1.5d", 36),
+            ("1d12h", 36),
+            ("0d", 0),
+            ("48h", 48),
+        ] {
+            assert_eq!(parse_with_days(text), Ok(Duration::from_hours(hours)), "{text}");
+        }
+        for bad in "d 1dd 1d1d 1h1d 1d5 1d+1h -1d 7days 200000d 1.2.3d".split(' ') {
+            assert!(parse_with_days(bad).is_err(), "{bad}");
+        }
+        assert_eq!(parse("7d"), Err(ParseError::UnknownUnit("d")));
     }
 }

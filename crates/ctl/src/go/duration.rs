@@ -1,7 +1,7 @@
 //! Go's durations and its error messages for them, with days as an additional unit.
 
 use std::time::Duration;
-use support::go_duration::{ParseError, parse};
+use support::go_duration::{ParseError, parse_with_days};
 
 /// Parses a duration such as `300ms`, `1.5h`, `2h45m` or `7d`. Errors have the text of Go's `time.ParseDuration`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
@@ -16,42 +16,9 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     })
 }
 
-fn parse_with_days(text: &str) -> Result<Duration, ParseError<'_>> {
-    let is_number = |days: &str| days.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-    let is_unit = |rest: &str| !rest.starts_with(char::is_alphabetic);
-    let Some((days, rest)) = text
-        .split_once('d')
-        .filter(|(days, rest)| is_number(days) && is_unit(rest))
-    else {
-        return parse(text);
-    };
-    let days = parse(&format!("{days}h")).or(Err(ParseError::Invalid))? * 24;
-    let total = days
-        + if rest.is_empty() {
-            Duration::ZERO
-        } else {
-            parse(rest)?
-        };
-    i64::try_from(total.as_nanos()).map_or(Err(ParseError::Invalid), |_| Ok(total))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_day_has_24_hours() {
-        for (text, hours) in [("7d", 168), ("1.5d", 36), ("1d12h", 36), ("0d", 0), ("48h", 48)] {
-            assert_eq!(
-                parse_duration(text),
-                Ok(Duration::from_secs(hours * 3600)),
-                "{text}"
-            );
-        }
-        for text in ["d", "-1d", "7days", "1d5", "1d1d", "200000d", "1.2.3d"] {
-            assert!(parse_duration(text).is_err(), "{text}");
-        }
-    }
 
     #[test]
     fn errors_have_gos_text() {
