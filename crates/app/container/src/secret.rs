@@ -2,9 +2,8 @@
 
 /// Decodes UTF-8, or the UTF-16 that PowerShell writes. Removes a byte order mark and surrounding white space.
 pub(super) fn value(bytes: &[u8]) -> Result<String, String> {
-    let mut text = Vec::new();
-    document::decode(&mut &*bytes, &mut text).map_err(|_| "the value is not text; save it as UTF-8")?;
-    Ok(String::from_utf8_lossy(&text).trim().to_owned())
+    let text = document::text(bytes).map_err(|_| "the value is not text; save it as UTF-8")?;
+    Ok(text.trim().to_owned())
 }
 
 /// Returns the first line, which is all that `quoratectl user add` stores.

@@ -3,7 +3,7 @@
 use crate::diagnosis::at_line;
 use crate::lines::NOT_UTF8;
 use encoding_rs::{DecoderResult, UTF_8};
-use std::io::{BufRead, Result, Write};
+use std::io::{BufRead, Error, Result, Write};
 
 const BINARY: &str = "the file is binary, or is UTF-16 without a byte order mark; save the file as UTF-8";
 
@@ -31,4 +31,11 @@ pub fn decode(input: &mut dyn BufRead, out: &mut dyn Write) -> Result<()> {
             DecoderResult::InputEmpty | DecoderResult::OutputFull => {}
         }
     }
+}
+
+/// Returns the text of a file that is in memory, by the rules of [`decode`].
+pub fn text(mut bytes: &[u8]) -> Result<String> {
+    let mut text = Vec::new();
+    decode(&mut bytes, &mut text)?;
+    String::from_utf8(text).map_err(Error::other)
 }

@@ -29,7 +29,7 @@ mod yaml_events;
 
 #[cfg(feature = "decode")]
 #[doc(hidden)]
-pub use decode::decode;
+pub use decode::{decode, text};
 #[doc(hidden)]
 pub use {
     bugs::FileBug,

@@ -47,9 +47,7 @@ impl Entry {
 
 /// Decodes a file: UTF-8, or UTF-16 with a byte order mark.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
-    let mut text = Vec::new();
-    document::decode(&mut &*bytes, &mut text).map_err(|error| error.to_string())?;
-    String::from_utf8(text).map_err(|error| error.to_string())
+    document::text(bytes).map_err(|error| error.to_string())
 }
 
 /// Returns the documents of a text. An invalid one is the last.
