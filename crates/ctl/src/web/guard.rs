@@ -26,7 +26,7 @@ impl Guard {
     /// Creates a guard from random bytes.
     pub fn new(random: [u8; 16]) -> Guard {
         Guard {
-            secret: random.iter().map(|byte| format!("{byte:02x}")).collect(),
+            secret: hex::encode(random),
         }
     }
 

@@ -127,8 +127,7 @@ static HASH: LazyLock<String> = LazyLock::new(|| {
     for (_, _, body) in manual::PAGES {
         hash.update(body);
     }
-    let digest = hash.finalize();
-    digest[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&hash.finalize()[..8])
 });
 
 /// Returns the version of the pages, which changes with their contents.

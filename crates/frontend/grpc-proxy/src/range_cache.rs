@@ -6,10 +6,11 @@
 //! do not pass through this proxy.
 
 use bytes::Bytes;
+use lru::LruCache;
 use model::KeyRange;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse};
 use prost::Message;
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Bound;
 use std::time::Duration;
 
@@ -25,13 +26,9 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 const WRITES_MAX: usize = 256;
 
 /// The cache. Times are since any fixed moment.
-#[derive(Default)]
 pub struct RangeCache {
-    entries: HashMap<CacheKey, Entry>,
-    /// Keys by the time of their last use, for eviction.
-    by_use: BTreeMap<u64, CacheKey>,
+    entries: LruCache<CacheKey, Entry>,
     bytes: usize,
-    uses: u64,
     /// Ranges of the last writes.
     writes: VecDeque<KeyRange>,
     /// Number of all writes.
@@ -52,7 +49,6 @@ struct Entry {
     bytes: usize,
     range: KeyRange,
     created: Duration,
-    last_use: u64,
 }
 
 /// The moment at which a read began, see [`RangeCache::insert`].
@@ -73,19 +69,26 @@ impl CacheKey {
     }
 }
 
+impl Default for RangeCache {
+    fn default() -> RangeCache {
+        RangeCache {
+            // `insert` evicts, because it also limits the bytes.
+            entries: LruCache::unbounded(),
+            bytes: 0,
+            writes: VecDeque::new(),
+            writes_total: 0,
+        }
+    }
+}
+
 impl RangeCache {
     /// Returns the response to an earlier request.
     pub fn get(&mut self, key: &CacheKey, now: Duration) -> Option<RangeResponse> {
-        let entry = self.entries.get_mut(key)?;
+        let entry = self.entries.get(key)?;
         if now.saturating_sub(entry.created) >= MAX_AGE {
             self.remove(key);
             return None;
         }
-        self.uses += 1;
-        if let Some(key) = self.by_use.remove(&entry.last_use) {
-            self.by_use.insert(self.uses, key);
-        }
-        entry.last_use = self.uses;
         RangeResponse::decode(entry.response.clone()).ok()
     }
 
@@ -129,22 +132,19 @@ impl RangeCache {
         }
         self.remove(&key);
         while self.entries.len() >= ENTRIES_MAX || self.bytes + bytes > BYTES_MAX {
-            let Some((_, oldest)) = self.by_use.pop_first() else {
+            let Some((_, oldest)) = self.entries.pop_lru() else {
                 break;
             };
-            self.remove(&oldest);
+            self.bytes -= oldest.bytes;
         }
-        self.uses += 1;
         self.bytes += bytes;
-        self.by_use.insert(self.uses, key.clone());
         let entry = Entry {
             response: response.encode_to_vec().into(),
             bytes,
             range,
             created: start.time,
-            last_use: self.uses,
         };
-        self.entries.insert(key, entry);
+        self.entries.put(key, entry);
     }
 
     /// Removes the responses that a write may have changed. Call when the write has ended.
@@ -181,8 +181,7 @@ impl RangeCache {
     }
 
     fn remove(&mut self, key: &CacheKey) {
-        if let Some(entry) = self.entries.remove(key) {
-            self.by_use.remove(&entry.last_use);
+        if let Some(entry) = self.entries.pop(key) {
             self.bytes -= entry.bytes;
         }
     }

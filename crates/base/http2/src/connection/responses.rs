@@ -9,7 +9,12 @@ use crate::output::{Output, encode_map};
 use crate::streams::{End, Queue, Stream, StreamId};
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, HeaderValue, StatusCode};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use std::borrow::Cow;
 use std::io::IoSlice;
+
+/// What `grpc-message` escapes, besides everything that is not ASCII.
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 
 /// Queued data is moved to the output up to this length. The rest waits where it can be interleaved with other responses.
 const OUTPUT_TARGET: usize = 64 << 10;
@@ -108,7 +113,8 @@ impl Connection {
             encoder.field(block, b"content-type", b"application/grpc");
             encoder.field(block, b"grpc-status", code.to_string().as_bytes());
             if !message.is_empty() {
-                encoder.field(block, b"grpc-message", &percent_encoded(message));
+                let message = Cow::from(utf8_percent_encode(message, ESCAPED));
+                encoder.field(block, b"grpc-message", message.as_bytes());
             }
             if let Some((name, value)) = field {
                 encoder.field(block, name.as_bytes(), value.as_bytes());
@@ -385,21 +391,4 @@ fn take_chunks(queue: &mut Queue, len: usize, output: &mut Output) {
         }
     }
     queue.len -= len;
-}
-
-/// Encodes `grpc-message`: everything except printable ASCII becomes `%` and two digits.
-fn percent_encoded(text: &str) -> Vec<u8> {
-    const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
-    let mut encoded = Vec::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b' '..=b'~' if byte != b'%' => encoded.push(byte),
-            _ => encoded.extend([
-                b'%',
-                DIGITS[usize::from(byte >> 4)],
-                DIGITS[usize::from(byte & 15)],
-            ]),
-        }
-    }
-    encoded
 }

@@ -38,13 +38,8 @@ impl Key {
 
     /// Parses 64 hexadecimal digits.
     pub fn parse(text: &str) -> Option<Key> {
-        if text.len() != 2 * KEY_BYTES || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            return None;
-        }
         let mut secret = [0; KEY_BYTES];
-        for (byte, digits) in secret.iter_mut().zip(text.as_bytes().chunks(2)) {
-            *byte = u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()?;
-        }
+        hex::decode_to_slice(text, &mut secret).ok()?;
         let mut id = [0; 8];
         id.copy_from_slice(&digest::digest(&digest::SHA256, &secret).as_ref()[..8]);
         Some(Key { secret, id })

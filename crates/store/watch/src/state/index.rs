@@ -9,7 +9,6 @@ use bytes::Bytes;
 use model::{EventKind, KeyRange};
 use std::cmp::Ordering;
 use std::collections::HashMap;
-use std::hash::{BuildHasher, Hasher, RandomState};
 
 /// Id of a watcher in the hub's [`crate::state::watcher::WatcherSlab`].
 pub(crate) type Id = u32;
@@ -184,6 +183,7 @@ struct Node {
     end: End,
     /// Largest end in this subtree.
     max_end: End,
+    /// Random, because with predictable priorities a client could choose ranges that degrade the tree to a list.
     priority: u64,
     left: u32,
     right: u32,
@@ -194,9 +194,6 @@ struct IntervalTree {
     nodes: Vec<Node>,
     free: Vec<u32>,
     root: u32,
-    /// State of the random number generator for priorities. The seed is random, because with predictable priorities a
-    /// client could choose ranges that degrade the tree to a list.
-    rng_state: u64,
 }
 
 impl Default for IntervalTree {
@@ -205,7 +202,6 @@ impl Default for IntervalTree {
             nodes: Vec::new(),
             free: Vec::new(),
             root: NIL,
-            rng_state: RandomState::new().build_hasher().finish() | 1,
         }
     }
 }
@@ -269,15 +265,11 @@ impl IntervalTree {
     }
 
     fn allocate(&mut self, start: Bytes, end: End) -> u32 {
-        // xorshift64: the quality of the random numbers does not matter.
-        self.rng_state ^= self.rng_state << 13;
-        self.rng_state ^= self.rng_state >> 7;
-        self.rng_state ^= self.rng_state << 17;
         let node = Node {
             start,
             max_end: end.clone(),
             end,
-            priority: self.rng_state,
+            priority: rand::random(),
             left: NIL,
             right: NIL,
             ids: Vec::new(),
