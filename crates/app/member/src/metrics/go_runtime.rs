@@ -3,10 +3,10 @@
 //! such as those of the garbage collector, are zero.
 
 use super::scraped::Readings;
+use procfs::process::Status;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Metric, MetricFamily, MetricType, Summary};
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts};
-use std::collections::HashMap;
 
 /// Gauges without an equivalent.
 const GAUGES: [&str; 11] = [
@@ -43,30 +43,16 @@ struct Process {
 
 impl Process {
     fn now() -> Process {
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let processors = std::thread::available_parallelism().map_or(1, |count| count.get() as u64);
-        Process::parse(&status, processors)
-    }
-
-    fn parse(status: &str, processors: u64) -> Process {
-        let fields: HashMap<&str, u64> = status
-            .lines()
-            .filter_map(|line| {
-                let (name, value) = line.split_once(':')?;
-                let mut words = value.split_whitespace();
-                let number: u64 = words.next()?.parse().ok()?;
-                // Sizes are in kB.
-                let unit = if words.next() == Some("kB") { 1024 } else { 1 };
-                Some((name, number.saturating_mul(unit)))
-            })
-            .collect();
-        let field = |name| fields.get(name).copied().unwrap_or_default();
+        let status = procfs::process::Process::myself()
+            .and_then(|process| process.status())
+            .ok();
+        let bytes = |kib: fn(&Status) -> Option<u64>| status.as_ref().and_then(kib).unwrap_or(0) << 10;
         Process {
-            threads: field("Threads"),
-            processors,
-            resident: field("RssAnon"),
-            mapped: field("VmData"),
-            stack: field("VmStk"),
+            threads: status.as_ref().map_or(0, |status| status.threads),
+            processors: std::thread::available_parallelism().map_or(1, |count| count.get() as u64),
+            resident: bytes(|status| status.rssanon),
+            mapped: bytes(|status| status.vmdata),
+            stack: bytes(|status| status.vmstk),
         }
     }
 
@@ -163,24 +149,6 @@ mod tests {
         assert!(
             !text.contains("\ngo_threads 0\n") && !text.contains("\ngo_memstats_alloc_bytes 0\n"),
             "{text}"
-        );
-    }
-
-    #[test]
-    fn process_status_is_parsed_with_units() {
-        let process = Process::parse(
-            "Name:\tquorate\nVmData:\t  20 kB\nRssAnon:\t 8 kB\nThreads:\t7\nVmStk: x",
-            2,
-        );
-        assert_eq!(
-            (
-                process.threads,
-                process.resident,
-                process.mapped,
-                process.stack,
-                process.idle()
-            ),
-            (7, 8192, 20480, 0, 12288)
         );
     }
 }
