@@ -1,133 +1,149 @@
-//! Progress bar on standard error, for long commands.
+//! Progress bars on standard error, for long commands.
 
-use crate::go;
-use std::io::{IsTerminal, Write};
+use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
+use std::sync::LazyLock;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::time::Instant;
 
-const WIDTH: usize = 40;
-/// Time before the first line, and between two lines.
-const INTERVAL: Duration = Duration::from_millis(200);
+/// Work that ends within this time shows no bar. Programs that run a tool in a terminal of their own, such as `expect`,
+/// then find the output of quick commands without the remains of a bar.
+const DELAY: Duration = Duration::from_secs(1);
+const REDRAWS_PER_SECOND: u8 = 5;
 
-/// Returns whether standard error is a terminal. Scripts and log files get no bars.
+const TIME: &str = "{msg} {elapsed}";
+const COUNT: &str = "{msg}: {pos} keys";
+/// A layout for [`Bar::set`].
+pub const BYTES: &str = "{msg} {decimal_total_bytes} {wide_bar} {percent:>3}% {elapsed}";
+pub(crate) const KEYS: &str = "{msg} {wide_bar} {pos} of {len} keys";
+pub(crate) const SECONDS: &str = "{wide_bar} {pos:>2}/{len} s, {msg}";
+
+/// The bars that are past their delay.
+static SHOWN: LazyLock<MultiProgress> =
+    LazyLock::new(|| MultiProgress::with_draw_target(ProgressDrawTarget::stderr_with_hz(REDRAWS_PER_SECOND)));
+
+/// Returns whether standard error can show bars. Scripts and log files get none.
 pub fn is_visible() -> bool {
-    std::io::stderr().is_terminal()
+    !SHOWN.is_hidden()
 }
 
-/// Replaces the current line of the terminal.
-pub fn draw(line: &str) {
-    // Progress is not worth an error.
-    _ = write!(std::io::stderr(), "\r{line}\x1b[K");
+/// Lets `print` write whole lines to standard error. A bar returns below them. `print` must not use bars itself.
+pub fn above(print: impl FnOnce()) {
+    SHOWN.suspend(print);
 }
 
-/// Clears the current line of the terminal.
-pub fn clear() {
-    draw("");
+/// Shows a step until it is dropped: with its time, and with a bar once its size is known.
+pub struct Bar {
+    bar: ProgressBar,
+    stop: mpsc::Sender<()>,
+    /// Waits for the delay, which indicatif lacks.
+    timer: Option<JoinHandle<()>>,
 }
 
-/// Returns a bar that is `percent` full.
-pub fn bar(percent: u64) -> String {
-    let full = WIDTH * percent.min(100) as usize / 100;
-    "█".repeat(full) + &"·".repeat(WIDTH - full)
-}
+impl Bar {
+    /// Begins a step.
+    pub fn new(label: impl Into<String>) -> Bar {
+        let bar = hidden(label.into(), TIME);
+        let (stop, stopped) = mpsc::channel();
+        let shared = bar.clone();
+        let show = move || {
+            if stopped.recv_timeout(DELAY) == Err(RecvTimeoutError::Timeout) {
+                let interval = Duration::from_secs(1) / u32::from(REDRAWS_PER_SECOND);
+                SHOWN.add(shared).enable_steady_tick(interval);
+            }
+        };
+        // Progress is not worth an error.
+        let timer = is_visible()
+            .then(|| std::thread::Builder::new().spawn(show).ok())
+            .flatten();
+        Bar { bar, stop, timer }
+    }
 
-/// Returns the line for a transfer.
-pub(crate) fn transfer(bytes: u64, total: u64) -> String {
-    let percent = bytes.saturating_mul(100) / total.max(1);
-    format!(
-        "{} {percent:>3} %  {} of {}",
-        bar(percent),
-        go::bytes(bytes),
-        go::bytes(total)
-    )
-}
-
-/// Waits for `work`. On a terminal, shows meanwhile what `line` returns for the elapsed time.
-pub(crate) async fn during<T>(work: impl Future<Output = T>, line: impl Fn(Duration) -> String) -> T {
-    /// Also clears the line if the work is cancelled.
-    struct Shown;
-    impl Drop for Shown {
-        fn drop(&mut self) {
-            clear();
+    /// Says how much is done. A `total` of 0 is unknown.
+    pub fn set(&self, layout: &str, done: u64, total: u64) {
+        if self.timer.is_none() || total == 0 {
+            return;
         }
-    }
-    if !is_visible() {
-        return work.await;
-    }
-    let (begin, mut shown) = (Instant::now(), None);
-    let mut work = std::pin::pin!(work);
-    loop {
-        if let Ok(result) = tokio::time::timeout(INTERVAL, &mut work).await {
-            return result;
+        if self.bar.length() != Some(total) {
+            self.bar.set_length(total);
+            self.bar.set_style(style(layout));
         }
-        shown.get_or_insert_with(|| Shown);
-        draw(&line(begin.elapsed()));
+        self.bar.set_position(done);
+    }
+
+    pub(crate) fn set_label(&self, label: String) {
+        self.bar.set_message(label);
     }
 }
 
-/// Shows on a terminal how many keys a blocking loop has handled.
+impl Drop for Bar {
+    fn drop(&mut self) {
+        _ = self.stop.send(());
+        _ = self.timer.take().map(JoinHandle::join);
+        self.bar.finish_and_clear();
+    }
+}
+
+/// Waits for `work`, and shows its time meanwhile.
+pub(crate) async fn during<T>(work: impl Future<Output = T>, label: impl Into<String>) -> T {
+    let _bar = Bar::new(label);
+    work.await
+}
+
+/// Shows how many keys a blocking loop has handled. Unlike a [`Bar`], it only draws when it counts, so it does not
+/// disturb a person who types the input.
 pub(crate) struct Counter {
-    label: &'static str,
-    done: usize,
-    total: Option<usize>,
-    /// When to draw the next line; `None` without a terminal.
+    bar: ProgressBar,
+    /// The end of the delay. `None` after it, and without a terminal.
     due: Option<Instant>,
-    is_shown: bool,
 }
 
 impl Counter {
     pub(crate) fn new(label: &'static str, total: Option<usize>) -> Counter {
-        Counter {
-            label,
-            done: 0,
-            total,
-            due: is_visible().then(|| Instant::now() + INTERVAL),
-            is_shown: false,
-        }
+        let bar = hidden(label.to_owned(), total.map_or(COUNT, |_| KEYS));
+        bar.set_length(total.unwrap_or(0) as u64);
+        let due = is_visible().then(|| Instant::now() + DELAY);
+        Counter { bar, due }
     }
 
     /// Counts one key.
     pub(crate) fn add(&mut self) {
-        self.done += 1;
-        if self.due.is_none_or(|due| Instant::now() < due) {
-            return;
+        if self.due.take_if(|due| *due <= Instant::now()).is_some() {
+            SHOWN.add(self.bar.clone());
         }
-        self.due = Some(Instant::now() + INTERVAL);
-        self.is_shown = true;
-        let Counter { label, done, .. } = *self;
-        draw(&match self.total {
-            Some(total) => format!(
-                "{label} {} {done} of {total} keys",
-                bar((100 * done / total.max(1)) as u64)
-            ),
-            None => format!("{label}: {done} keys"),
-        });
+        self.bar.inc(1);
     }
 
-    /// Clears the line for other output.
+    /// Clears the line for other output, until the next key.
     pub(crate) fn hide(&mut self) {
-        if std::mem::take(&mut self.is_shown) {
-            clear();
+        if !self.bar.is_hidden() {
+            _ = SHOWN.clear();
         }
     }
 }
 
-impl Drop for Counter {
-    fn drop(&mut self) {
-        self.hide();
-    }
+fn hidden(label: String, layout: &str) -> ProgressBar {
+    ProgressBar::hidden()
+        .with_style(style(layout))
+        .with_message(label)
+}
+
+fn style(layout: &str) -> ProgressStyle {
+    ProgressStyle::with_template(layout)
+        .expect("the layouts are valid")
+        .progress_chars("█·")
 }
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
+    /// Fault: a mistake in a layout ends a command, but only on a terminal.
     #[test]
-    fn a_bar_is_as_full_as_its_percentage() {
-        let counts = |percent| {
-            let bar = super::bar(percent);
-            (bar.matches('█').count(), bar.matches('·').count())
-        };
-        assert_eq!(counts(0), (0, 40));
-        assert_eq!(counts(50), (20, 20));
-        assert_eq!(counts(120), (40, 0));
+    fn the_layouts_are_valid() {
+        for layout in [TIME, COUNT, BYTES, KEYS, SECONDS] {
+            assert!(ProgressStyle::with_template(layout).is_ok(), "{layout}");
+        }
     }
 }

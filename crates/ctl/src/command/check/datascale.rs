@@ -5,13 +5,13 @@ use crate::completion::words;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::print::Summary;
-use crate::progress;
+use crate::progress::Counter;
 use bytes::Bytes;
 use clap::Args;
 use client::Client;
 use client::pb::etcdserverpb::PutRequest;
 use serde_json::json;
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 
 #[derive(Args, Debug)]
 pub struct Flags {
@@ -57,18 +57,16 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         KEY_LEN + VALUE_LEN
     ))?;
     let errors = RefCell::new(Vec::new());
-    let written = Cell::new(0);
+    let written = RefCell::new(Counter::new("Writing", Some(keys as usize)));
     let writing = clients.iter().enumerate().map(|(number, client)| {
         let numbers = (number as u32..keys).step_by(clients_count);
-        write(client, &prefix, numbers, keys, &written, &errors)
+        write(client, &prefix, numbers, &written, &errors)
     });
     tokio::select! {
         _ = futures::future::join_all(writing) => {}
         signal = crate::command::coordination::lock::interrupted() => signal?,
     }
-    if progress::is_visible() {
-        progress::clear();
-    }
+    drop(written);
     let after = memory(context, endpoint, "after").await?;
     check::clean_up(
         context,
@@ -95,8 +93,7 @@ async fn write(
     client: &Client,
     prefix: &Bytes,
     numbers: impl Iterator<Item = u32>,
-    keys: u32,
-    written: &Cell<u32>,
+    written: &RefCell<Counter>,
     errors: &RefCell<Vec<String>>,
 ) {
     let value = Bytes::from(vec![0; VALUE_LEN]);
@@ -109,15 +106,7 @@ async fn write(
         if let Err(error) = client.put(request).await {
             errors.borrow_mut().push(error.to_string());
         }
-        written.set(written.get() + 1);
-        if progress::is_visible() && written.get().is_multiple_of(keys / 100) {
-            let percent = u64::from(written.get() / (keys / 100));
-            progress::draw(&format!(
-                "{} {} of {keys} keys",
-                progress::bar(percent),
-                written.get()
-            ));
-        }
+        written.borrow_mut().add();
     }
 }
 

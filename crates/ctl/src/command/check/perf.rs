@@ -5,7 +5,7 @@ use crate::completion::words;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::print::Summary;
-use crate::progress;
+use crate::progress::{Bar, SECONDS};
 use bytes::Bytes;
 use clap::Args;
 use client::Client;
@@ -83,19 +83,14 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         () = show_progress(begin, &results) => {}
         signal = crate::command::coordination::lock::interrupted() => signal?,
     }
-    if progress::is_visible() {
-        progress::clear();
-    }
     let elapsed = begin.elapsed();
     check::clean_up(context, client, &prefix, flags.auto_compact, flags.auto_defrag).await?;
     evaluate(context, results.into_inner(), &load, elapsed)
 }
 
-/// Redraws a progress bar. Never returns. Draws nothing if standard error is not a terminal.
+/// Updates a progress bar. Never returns.
 async fn show_progress(begin: Instant, results: &RefCell<Results>) {
-    if !progress::is_visible() {
-        return std::future::pending().await;
-    }
+    let bar = Bar::new("");
     let mut ticks = tokio::time::interval(REDRAW);
     loop {
         ticks.tick().await;
@@ -104,18 +99,13 @@ async fn show_progress(begin: Instant, results: &RefCell<Results>) {
             let results = results.borrow();
             (results.seconds.len(), results.errors.len())
         };
-        let percent = elapsed.as_millis() * 100 / DURATION.as_millis();
         let rate = writes as f64 / elapsed.as_secs_f64().max(1.0);
         let errors = match errors {
             0 => String::new(),
             errors => format!(", {errors} errors"),
         };
-        progress::draw(&format!(
-            "{} {:>2}/{} s, {rate:.0} writes/s{errors}",
-            progress::bar(percent as u64),
-            elapsed.as_secs(),
-            DURATION.as_secs()
-        ));
+        bar.set(SECONDS, elapsed.as_secs(), DURATION.as_secs());
+        bar.set_label(format!("{rate:.0} writes/s{errors}"));
     }
 }
 

@@ -10,7 +10,6 @@ use crate::progress;
 use clap::Args;
 use client::pb::etcdserverpb::DefragmentRequest;
 use serde_json::json;
-use std::time::Duration;
 use tokio::time::Instant;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -36,13 +35,10 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let endpoints = context.endpoints(flags.cluster).await?;
     for (number, endpoint) in (1..).zip(&endpoints) {
         // A member does not report how far it is.
-        let line = |elapsed: Duration| {
-            let (all, seconds) = (endpoints.len(), elapsed.as_secs());
-            format!("Defragmenting {endpoint} ({number} of {all}): {seconds} s")
-        };
+        let label = format!("Defragmenting {endpoint} ({number} of {})", endpoints.len());
         let begin = Instant::now();
         let result = match context.client_at(endpoint, Purpose::Any).await? {
-            Ok(client) => progress::during(client.defragment(DefragmentRequest {}), line).await,
+            Ok(client) => progress::during(client.defragment(DefragmentRequest {}), label).await,
             Err(error) => Err(error),
         };
         let took = format_duration(begin.elapsed());

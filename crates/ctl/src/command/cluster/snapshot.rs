@@ -7,16 +7,14 @@ use crate::go::{bytes, format_duration, io_error};
 use crate::manual::Page;
 use crate::output::log;
 use crate::print::Summary;
-use crate::progress;
+use crate::progress::{self, BYTES, Bar};
 use clap::Subcommand;
 use futures::StreamExt;
 use serde_json::json;
-use std::cell::Cell;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use std::time::Duration;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::Instant;
 /// Documentation of the command.
@@ -83,17 +81,17 @@ async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Resu
         })?;
     log("info", "created temporary db file", &[("path", part)]);
     let begin = Instant::now();
-    let preparing = |elapsed: Duration| format!("The member prepares the snapshot: {} s", elapsed.as_secs());
+    let preparing = "The member prepares the snapshot";
     let stream = progress::during(client.snapshot_with_warning(), preparing).await;
     let (mut stream, warning) = stream?;
     if let Some(warning) = warning {
         log("warn", &warning, &[("endpoint", endpoint)]);
     }
     log("info", "fetching snapshot", &[("endpoint", endpoint)]);
-    // Received bytes, and all bytes.
-    let sizes = Cell::new((0, 0));
+    let mut size = 0;
     let mut version = String::new();
     let receive = async {
+        let bar = Bar::new("Fetching");
         let mut syncs = Syncs::default();
         while let Some(piece) = stream.next().await {
             let piece = piece.map_err(client::Error::from)?;
@@ -102,18 +100,13 @@ async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Resu
             }
             file.write_all(&piece.blob).map_err(failed)?;
             syncs.add(&file, piece.blob.len()).await.map_err(failed)?;
-            let size = sizes.get().0 + piece.blob.len() as u64;
-            sizes.set((size, size.saturating_add(piece.remaining_bytes)));
+            size += piece.blob.len() as u64;
+            bar.set(BYTES, size, size.saturating_add(piece.remaining_bytes));
         }
         syncs.wait().await.map_err(failed)
     };
-    let line = |elapsed: Duration| match sizes.get() {
-        (0, _) => preparing(elapsed),
-        (size, total) => progress::transfer(size, total),
-    };
-    let received = progress::during(receive, line).await;
+    let received = receive.await;
     received.map_err(|failure| failure.map_message(|error| format!("could not write snapshot: {error}")))?;
-    let (size, _) = sizes.get();
     if size % SECTOR_LEN != CHECKSUM_LEN {
         return Err(Failure::io(format!("sha256 checksum not found [bytes: {size}]")));
     }

@@ -7,7 +7,7 @@ use crate::exit::{Failure, Result};
 use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::console::search_match;
-use crate::progress;
+use crate::progress::{Bar, KEYS};
 use bytes::Bytes;
 use clap::Args;
 use client::pb::quorate::console::v1::search_request::Target;
@@ -65,6 +65,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let request = flags.request()?;
     let client = console::client(context).await?;
     let mut whole = SearchResponse::default();
+    let bar = Bar::new("Searching");
     // The server limits the matches of one stream.
     loop {
         let next = SearchRequest {
@@ -81,18 +82,13 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             whole.keys = whole.keys.max(before + response.keys);
             (whole.header, whole.cursor) = (response.header, response.cursor);
             whole.restricted |= response.restricted;
-            if progress::is_visible() && whole.keys > 0 {
-                let percent = whole.searched as u64 * 100 / whole.keys as u64;
-                progress::draw(&format!("{} {} keys", progress::bar(percent), whole.searched));
-            }
+            bar.set(KEYS, whole.searched as u64, whole.keys as u64);
         }
         if whole.cursor.is_empty() || whole.matches.len() as i64 >= request.limit {
             break;
         }
     }
-    if progress::is_visible() {
-        progress::clear();
-    }
+    drop(bar);
     let highlight = crate::output::is_terminal() && std::env::var_os("NO_COLOR").is_none();
     console::print(context, "SearchResponse", &whole, || {
         let lines = whole.matches.iter().map(|found| search_match(found, highlight));

@@ -43,8 +43,8 @@ struct Row {
 pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Result {
     let client = context.client().await?;
     let range = KeyRange::prefix(prefix.clone());
-    let line = |elapsed: std::time::Duration| format!("Searching the history: {} s", elapsed.as_secs());
-    let (mut rows, compacted) = progress::during(changes(&client, &range, limit), line).await?;
+    let (mut rows, compacted) =
+        progress::during(changes(&client, &range, limit), "Searching the history").await?;
     let mut history = History::new(&client);
     for row in &mut rows {
         // etcd has no times, and the list is useful without them.
