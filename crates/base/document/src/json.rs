@@ -1,6 +1,9 @@
 //! Splits JSON into its values, which serde_json then parses one by one. Parsing the whole file would need memory for
 //! all of it, hide repeated names, and turn `1.10` into `1.1`.
 //!
+//! A serde_json visitor would stream too, but it gets `1.10` as a float and no line numbers. It also buffers a string
+//! of any size, and stops at 127 levels instead of the documented 128.
+//!
 //! Comments and trailing commas are allowed everywhere, as in the configuration files of .NET and VS Code.
 
 use crate::diagnosis::{quote, syntax_error};

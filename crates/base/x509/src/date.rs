@@ -36,8 +36,8 @@ impl Date {
     }
 }
 
-/// Returns the days from 1970 to the start of a month. Month 13 is the next January. The crate time would add five
-/// dependencies to each client for this.
+/// Returns the days from 1970 to the start of a month. Month 13 is the next January. jiff would add two crates to
+/// each Rust client for this, which exceeds the limit that `tidy` sets, and time would add five.
 fn first_day(year: i64, month: i64) -> i64 {
     // Years that start in March have their leap day at the end, and 153 days in every five months.
     let (year, month) = (year + (month - 3).div_euclid(12), (month - 3).rem_euclid(12));
