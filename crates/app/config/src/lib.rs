@@ -11,7 +11,6 @@ mod default_host;
 pub mod flag;
 mod ignored;
 mod protection;
-mod readings;
 #[cfg(test)]
 mod reference;
 mod sections;

@@ -23,8 +23,8 @@ pub struct Settings {
     pub(crate) warnings: Vec<String>,
     /// The same, but without an effect on `--strict-config`.
     pub(crate) notices: Vec<String>,
-    /// Other ways to read the values.
-    pub(crate) readings: Readings,
+    /// Unquoted values of a file that are written otherwise as a number, such as `1.1` for `1.10`, by their flags.
+    pub(crate) as_numbers: BTreeMap<&'static str, String>,
     /// A file has left out `advertise-client-urls`.
     pub(crate) lacks_advertised_url: bool,
     /// Variables with the prefix `ETCD_` that belong to no flag.
@@ -41,17 +41,6 @@ pub struct Settings {
     pub(crate) listed_clients: ListedClients,
     /// The choices of `--storage-backend`.
     pub(crate) engines: Engines,
-}
-
-/// The places in which the readings of some settings differ. `readings.rs` chooses among them.
-#[derive(Clone, Default, PartialEq, Debug)]
-pub(crate) struct Readings {
-    /// Variables such as `ETCD_data_dir`, by the flag that they have set. etcd and release 0115238 ignore them.
-    pub respelled: BTreeMap<&'static str, String>,
-    /// Values as release 5c7bd85 read them.
-    pub earlier: BTreeMap<&'static str, String>,
-    /// The warnings that do not apply to these values, with their flags.
-    pub warnings: Vec<(&'static str, String)>,
 }
 
 pub use crate::cli::usage_error::UsageError;
@@ -130,25 +119,12 @@ impl Settings {
     ) -> Result<(), SettingsError> {
         let mut variables: Vec<_> = variables.into_iter().collect();
         // The first value counts, and a current name overrides an old one.
-        variables.sort_by_key(|(variable, _)| {
-            (
-                flag_name(variable).is_none(),
-                variable.starts_with("ETCD_EXPERIMENTAL_"),
-            )
-        });
+        variables.sort_by_key(|(variable, _)| variable.starts_with("ETCD_EXPERIMENTAL_"));
         for (variable, value) in variables {
             if !variable.starts_with("ETCD_") || value.is_empty() || variable == "ETCD_UNSUPPORTED_ARCH" {
                 continue;
             }
             let name = flag_name(&variable).unwrap_or_default();
-            if name.is_empty()
-                && let Some(flag) = respelled_flag(self, &variable, &value)
-                && !self.is_set(flag.name)
-                && self.set(flag, &value).is_ok()
-            {
-                self.readings.respelled.insert(flag.name, variable);
-                continue;
-            }
             let Some(flag) = flag::find(&name).filter(|flag| flag.name != "version") else {
                 match obsolete::find(&name) {
                     Some(_) => self.ignored.push(format!("environment variable {variable}")),
@@ -213,14 +189,10 @@ impl Settings {
         let mut value = self.normalize(flag, given)?;
         let is_number = matches!(flag.kind, Kind::Unsigned | Kind::Signed);
         let decimal = value::integer(given, false).map(|decimal| decimal.to_string());
-        self.readings.earlier.remove(name);
-        if let Some(decimal) = decimal.filter(|decimal| is_number && *decimal != value) {
-            self.readings.earlier.insert(name, decimal);
-            let warning = format!(
+        if is_number && decimal.is_some_and(|decimal| decimal != value) {
+            self.warnings.push(format!(
                 "{name}: as in etcd, the leading zero makes {given} an octal number, which is {value}"
-            );
-            self.readings.warnings.push((name, warning.clone()));
-            self.warnings.push(warning);
+            ));
         }
         if name == "metrics" && !given.is_empty() && given != value {
             self.warnings.push(format!(
@@ -235,7 +207,6 @@ impl Settings {
         if let Some(earlier) = self.values.get(name).filter(|_| name == "feature-gates") {
             let notice = "--feature-gates is repeated; as in etcd, the gates of all its values count";
             self.notices.push(notice.to_owned());
-            self.readings.earlier.insert(name, value.clone());
             value = format!("{earlier},{value}");
         }
         self.insert(flag, value);
@@ -322,17 +293,6 @@ pub(crate) fn flag_name(variable: &str) -> Option<String> {
     is_exact.then(|| name.to_lowercase().replace('_', "-"))
 }
 
-/// Returns the flag that a variable sets although it is not written in capitals.
-fn respelled_flag(settings: &Settings, variable: &str, given: &str) -> Option<&'static Flag> {
-    let flag = flag::find(&variable.strip_prefix("ETCD_")?.to_lowercase().replace('_', "-"))?;
-    let value = settings.normalize(flag, given).ok()?;
-    // A member that has ignored the variable so far must neither lose its peers nor begin to reject requests.
-    let is_excluded = ["config-file", "force-new-cluster", "version"].contains(&flag.name);
-    let number = |text: &str| text.parse::<i128>().ok();
-    let lowers_limit = flag.name.starts_with("max-") && number(&value) < number(flag.default);
-    (!is_excluded && !lowers_limit).then_some(flag)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -409,6 +369,15 @@ mod tests {
         assert!(settings.warnings[0].contains("ETCD_MAX_LEARNERS is ignored"));
         let values = settings.values();
         assert_eq!((values.max_learners, &*values.name), (3, "default"));
+    }
+
+    #[test]
+    fn a_variable_in_small_letters_sets_nothing() {
+        let mut settings = Settings::default();
+        let variable = ("ETCD_Max-Txn-Ops".to_owned(), "200".to_owned());
+        settings.add_environment([variable]).unwrap();
+        assert!(!settings.is_set("max-txn-ops"));
+        assert_eq!(settings.unknown_environment, ["ETCD_Max-Txn-Ops"]);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use crate::config::Config;
 use crate::ignored::{Ignored, Source, check, spelling};
 use crate::sections::discover::DEFAULT_INITIAL_CLUSTER;
 use crate::settings::{Settings, SettingsError, flag_name};
-use crate::{default_host, flag, protection, readings, value, volumes};
+use crate::{default_host, flag, protection, value, volumes};
 use std::net::{IpAddr, SocketAddr};
 use support::{Unsafe, UnsafeAllow};
 
@@ -76,15 +76,14 @@ pub fn load(
     unsafe_allow.add_variable(allowed).map_err(SettingsError)?;
     // Before the private socket replaces the listeners, so that an image stops before it has changed anything.
     protection::run(&settings, &unsafe_allow, !file.is_empty())?;
-    let mut config = readings::choose(settings.clone(), |mut settings| {
-        advertise_default_host(&mut settings, default_host::find);
-        if let Some((listen, path)) = flag::find("listen-client-urls").zip(variable(PRIVATE_SOCKET)) {
-            settings.insert(listen, format!("unix://{path}"));
-            settings.remove("listen-client-http-urls");
-            settings.allow_default_advertise_url();
-        }
-        Config::from_settings(&settings)
-    })?;
+    let mut effective = settings.clone();
+    advertise_default_host(&mut effective, default_host::find);
+    if let Some((listen, path)) = flag::find("listen-client-urls").zip(variable(PRIVATE_SOCKET)) {
+        effective.insert(listen, format!("unix://{path}"));
+        effective.remove("listen-client-http-urls");
+        effective.allow_default_advertise_url();
+    }
+    let mut config = Config::from_settings(&effective)?;
     config.keep_etcd_version =
         variable(KEEP_ETCD_VERSION) == Some("true") && !settings.is_set("keep-cluster-version");
     let open_doors = [

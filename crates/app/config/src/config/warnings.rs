@@ -37,12 +37,6 @@ pub fn collect(settings: &Settings, values: &Values) -> Vec<String> {
             hint.unwrap_or_default()
         ));
     }
-    for variable in settings.readings.respelled.values() {
-        let exact = variable.to_uppercase().replace('-', "_");
-        warnings.push(format!(
-            "using environment variable {variable}, which etcd ignores; write {exact}"
-        ));
-    }
     for named in &settings.ignored {
         warnings.push(format!("{named} is obsolete and has no effect"));
     }

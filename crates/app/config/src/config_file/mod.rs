@@ -166,12 +166,12 @@ impl<'a> Reader<'a> {
         if text.is_empty() && flag.name != "initial-cluster-token" {
             return Ok(());
         }
-        let result = self.settings.set(flag, &text);
         if let Node::Scalar { is_quoted: false, .. } = node
-            && let Some(earlier) = earlier_text(flag, &text)
+            && let Some(number) = yaml::typed_text(&text).filter(|number| *number != text)
         {
-            self.settings.readings.earlier.insert(flag.name, earlier);
+            self.settings.as_numbers.insert(flag.name, number);
         }
+        let result = self.settings.set(flag, &text);
         result.map_err(|reason| format!("invalid value {text:?}: {reason}"))
     }
 
@@ -187,7 +187,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Explains a value that etcd or release 5c7bd85 reads differently.
+/// Explains a value whose meaning may come as a surprise.
 fn notice(flag: &Flag, node: &Node, text: &str) -> Option<&'static str> {
     match (flag.name, node) {
         ("auth-token", _) if text.is_empty() => {
@@ -264,10 +264,4 @@ fn whole_fraction(text: &str) -> Option<i128> {
     let number: f64 = text.replace('_', "").parse().ok()?;
     // As in etcd, the shortest decimal form counts, not the exact binary value.
     number.to_string().parse().ok()
-}
-
-/// Returns the text that release 5c7bd85 made of an unquoted YAML scalar, if that is another one: `1.1` for `1.10`.
-fn earlier_text(flag: &Flag, text: &str) -> Option<String> {
-    let earlier = yaml::typed_text(text)?;
-    (flag.kind == Kind::Text && earlier != text).then_some(earlier)
 }

@@ -44,7 +44,7 @@ pub(crate) fn unknown_variable(variable: &str, value: &str, settings: &Settings)
 /// Fails if the member must not start without one of the ignored values.
 pub(crate) fn run(settings: &Settings, config: &mut Config) -> Result<(), SettingsError> {
     let is_new = !may_have_member(&config.data_dir);
-    let mut errors = Vec::new();
+    let mut errors = Vec::from_iter(data_under_numbers(settings, config));
     for ignored in &settings.ignored_values {
         let flag = ignored.flag.and_then(flag::find);
         if flag.is_some_and(|flag| is_in_effect(flag, &ignored.value, settings, config)) {
@@ -76,6 +76,25 @@ pub(crate) fn run(settings: &Settings, config: &mut Config) -> Result<(), Settin
         return Ok(());
     }
     Err(SettingsError(errors.join("\n")))
+}
+
+/// Explains each unquoted name such as `1.10` that leads to data if it is read as the number `1.1`, as version 0.1.2 did.
+fn data_under_numbers(settings: &Settings, config: &Config) -> impl Iterator<Item = String> {
+    settings.as_numbers.iter().filter_map(|(name, number)| {
+        let (dir, has_data): (String, fn(&Path) -> bool) = match subject(name)? {
+            Subject::Name if !config.has_named_data_dir => (format!("{number}.etcd"), has_member),
+            Subject::DataDir => (number.clone(), has_member),
+            Subject::LogDir => (number.clone(), has_log),
+            _ => return None,
+        };
+        let written = settings.get(name);
+        has_data(Path::new(&dir)).then(|| {
+            format!(
+                "{name}: {written} can also be read as {number}, and {dir} has a member's data; write \"{number}\" in \
+                 quotes to use that data, or \"{written}\" to leave it alone"
+            )
+        })
+    })
 }
 
 /// Returns what the member risks without the value.

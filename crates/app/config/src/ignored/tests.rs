@@ -52,6 +52,61 @@ impl Machine {
     }
 }
 
+/// Fault: after an upgrade from 0.6, which read such variables, the member serves a new, empty store.
+#[test]
+fn a_variable_in_small_letters_stops_a_member_that_would_leave_its_data() {
+    let machine = Machine::new();
+    machine.start_in("m.etcd");
+    machine.refuses("", "ETCD_data_dir=@/data", "did you mean ETCD_DATA_DIR?");
+    machine.refuses("", "ETCD_name=@/m", "did you mean ETCD_NAME?");
+    let log = "--data-dir=@/data ETCD_wal_dir=@/m.etcd/member/wal";
+    machine.refuses("", log, "did you mean ETCD_WAL_DIR?");
+    machine.refuses(
+        "",
+        "ETCD_client_cert_auth=true",
+        "a security setting would be lost",
+    );
+    // The data shows that this member has always ignored the variable.
+    let config = machine.starts("", "--name=@/m ETCD_data_dir=@/new");
+    assert_eq!(config.data_dir, machine.0.path().join("m.etcd"));
+}
+
+/// Fault: the same, for a member that version 0.1.2 has created under the name `1.1`.
+#[test]
+fn an_unquoted_name_stops_a_member_whose_data_is_under_that_number() {
+    let machine = Machine::new();
+    let as_number = |yaml| Settings::from_yaml(yaml).unwrap().as_numbers.remove("name");
+    assert_eq!(as_number("name: 1.10").as_deref(), Some("1.1"));
+    assert_eq!((as_number("name: '1.10'"), as_number("name: 1.1")), (None, None));
+    // A number is a relative path, and a test cannot have a working directory of its own.
+    let check = |flag, dir: &str| {
+        let mut settings = Settings::from_yaml(&format!("{flag}: 1.10")).unwrap();
+        let number = machine.0.path().join(dir).display().to_string();
+        settings.as_numbers.insert(flag, number);
+        check::run(&settings, &mut Config::from_settings(&settings).unwrap()).map_err(|error| error.0)
+    };
+    machine.start_in("m.etcd");
+    for (flag, dir) in [
+        ("name", "m"),
+        ("data-dir", "data"),
+        ("wal-dir", "data/member/wal"),
+    ] {
+        assert!(
+            check(flag, dir)
+                .unwrap_err()
+                .contains("in quotes to use that data")
+        );
+        assert_eq!(check(flag, "new"), Ok(()));
+    }
+}
+
+/// Fault: a template with an unset variable locks every user out, or its warning stops a strict member.
+#[test]
+fn an_empty_token_type_in_a_file_is_the_default() {
+    let config = Machine::new().starts("auth-token: ''\nstrict-config: true", "");
+    assert_eq!((&*config.auth_token, config.notices.len()), ("simple", 1));
+}
+
 #[test]
 fn a_misspelled_key_stops_a_new_member() {
     let machine = Machine::new();

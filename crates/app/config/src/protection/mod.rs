@@ -17,11 +17,6 @@ use effect::{Effect, Gap};
 use std::path::Path;
 use support::{Unsafe, UnsafeAllow};
 
-/// Returns whether this value of a flag asks for a protection.
-pub(crate) fn is_asked(flag: &Flag, value: &str) -> bool {
-    !asked::by(flag, value).is_empty()
-}
-
 /// Fails if the member would be less protected than its settings ask. `has_file` selects the names in the message.
 pub(crate) fn run(settings: &Settings, allowed: &UnsafeAllow, has_file: bool) -> Result<(), SettingsError> {
     let values = settings.values();

@@ -4,29 +4,23 @@ use super::Finding;
 use crate::Build;
 use start_diff::settings::{Input, observe_upgrade};
 
-/// Part of an input, start of the line of the view that may differ, and the reason.
-const CHANGES: &[(&str, &str, &str)] = &[
+/// Part of an input that the new version refuses on purpose, and the reason.
+const REFUSED: &[(&str, &str)] = &[
+    ("election-timeout=050", "a leading zero always means octal"),
     (
-        "max-txn-ops=010",
-        "max-txn-ops",
-        "a leading zero means octal, with a warning",
+        "auto-compaction-retention: 1.0",
+        "a text is taken as it is written",
     ),
-    (
-        "max-txn-ops: 010",
-        "max-txn-ops",
-        "a leading zero means octal, with a warning",
-    ),
-    (
-        "ETCD_max_txn_ops=7",
-        "max-txn-ops",
-        "a variable in small letters does not lower a limit",
-    ),
+    ("ETCD_wal_dir=", "variables must be in capitals"),
 ];
 
 pub(super) fn compare(input: &Input, old: &Build, new: &Build) -> Finding {
     let (before, after) = match observe_upgrade(input, &old.server, &new.server) {
         [Err(_), _] => return Finding::Invalid,
         [_, Err(log)] => {
+            if let Some((_, reason)) = REFUSED.iter().find(|(part, _)| input.name.contains(part)) {
+                return Finding::Changed(reason, input.name.clone());
+            }
             let reason = log.lines().last().unwrap_or_default();
             return Finding::Broken(format!("{}: no start: {reason}", input.name));
         }
@@ -37,21 +31,13 @@ pub(super) fn compare(input: &Input, old: &Build, new: &Build) -> Finding {
         .filter(|line| !after.iter().any(|other| includes(other, line)));
     // A new directory is a new, empty store.
     let added = (after.iter()).filter(|line| line.contains("Raft log") && !before.contains(line));
-    let mut finding = Finding::Kept;
-    for line in lost.chain(added) {
-        let explains =
-            |change: &&(&str, &str, &str)| input.name.contains(change.0) && line.starts_with(change.1);
-        finding = match CHANGES.iter().find(explains) {
-            Some((.., reason)) => Finding::Changed(reason, input.name.clone()),
-            None => {
-                return Finding::Broken(format!(
-                    "{}: {line}\n  before: {before:?}\n  after: {after:?}",
-                    input.name
-                ));
-            }
-        };
+    match lost.chain(added).next() {
+        None => Finding::Kept,
+        Some(line) => Finding::Broken(format!(
+            "{}: {line}\n  before: {before:?}\n  after: {after:?}",
+            input.name
+        )),
     }
-    finding
 }
 
 /// Returns whether a line of the new view has the subject and all words of an old one. A member may listen on more addresses

@@ -9,10 +9,12 @@ const NEWEST: Expect = WorksIn(&[7, 8]);
 
 // The allowed differences. docs/compatibility.md lists the refusals.
 const CLEAR: Expect = Lenient("the spelling has one clear meaning");
-/// Release 5c7bd85 read the setting differently, and that keeps working.
-const RELEASED: Expect = WorksIn(&[]);
 const NO_EFFECT: Expect = Lenient("the wrong value has no effect");
 const SECURITY: Expect = Refused(ALL, "etcd would run without this security setting");
+const DIRECTORY: Expect = Refused(
+    ALL,
+    "etcd would use another directory than the one that was meant",
+);
 const OWN: Expect = Refused(ALL, "a setting of Quorate, which etcd ignores, has a wrong value");
 const V2: Expect = Refused(&[5], "the flag asks to keep data of the v2 API");
 const PORT: Expect = Refused(ALL, "no client can connect to a port above 65535");
@@ -86,7 +88,7 @@ pub const VALUES: Table = &[
     ("peer-cert-allowed-cn=a|peer-cert-allowed-hostname=b", SECURITY),
     ("tls-min-version=TLS1.1", Invalid),
     ("election-timeout=20", Invalid),
-    ("election-timeout=050", RELEASED),
+    ("election-timeout=050", Invalid),
     (
         "enable-v2=true|proxy=off|proxy-read-timeout=0|discovery-fallback=proxy",
         WorksIn(&[5]),
@@ -116,7 +118,7 @@ pub const URLS: Table = &[
     ),
     (
         "listen-client-urls=http://0.0.0.0:{client}|advertise-client-urls=http://localhost:2379",
-        RELEASED,
+        WorksIn(&[]),
     ),
     (
         "listen-peer-urls=http://0.0.0.0:{peer}|initial-advertise-peer-urls=-",
@@ -209,7 +211,7 @@ pub const VARIABLES: Table = &[
         Works,
     ),
     ("ETCD_ENABLE_V2=true|ETCD_PROXY=off|ETCD_DEBUG=false", Works),
-    ("ETCD_wal_dir=log|ETCD_Quota-Backend-Bytes=8000000000", RELEASED),
+    ("ETCD_wal_dir=log", DIRECTORY),
     ("ETCD_max_txn_ops=7", Works),
     ("ETCD_NAME=other", Invalid),
     ("ETCD_NAME=", NO_EFFECT),
@@ -255,7 +257,7 @@ pub const YAML: Table = &[
     ("name: >-\n  a\n  b\ninitial-cluster-token: |\n  c", Works),
     ("name: 7", CLEAR),
     ("data-dir: 1.10", CLEAR),
-    ("auto-compaction-retention: 1.0", RELEASED),
+    ("auto-compaction-retention: 1.0", Invalid),
     ("? max-txn-ops\n: 7\n\"log\\x2dlevel\": error", Works),
     ("initial-cluster-token: ''", Works),
     (
