@@ -29,8 +29,8 @@ impl Client {
     /// Reads settings into a type, and follows their changes.
     ///
     /// If `name` ends with a slash, each key below it is a field. Otherwise, it is one key with a document, which is
-    /// read as by `quoratectl import`: JSON, also with comments, or YAML, also with merge keys. A key that ends in `.toml`,
-    /// `.properties` or `.env` can have that format too.
+    /// read as by `quoratectl import`: JSON, also with comments, or YAML, also with merge keys. A key that ends in `.json`,
+    /// `.yaml`, `.toml`, `.properties` or `.env` must have that format.
     ///
     /// | key below `config/shop/` | value | field |
     /// | --- | --- | --- |

@@ -164,8 +164,7 @@ fn every_format_of_import_gives_the_same_settings() {
     let yaml = "base: &base {open: true, workers: 1}\nmore: &more {<<: *base, limit: 1_000}\n<<: *more\nworkers: 0x10\nhosts: [a, b]";
     for (name, text) in [
         ("c", yaml),
-        ("c.env", yaml),
-        ("c.toml", yaml),
+        ("c.yaml", yaml),
         (
             "c",
             "// c\n{\"workers\": 16, /* c */ \"open\": true, \"limit\": 1000, \"hosts\": [\"a\", \"b\",],} // c",
@@ -298,6 +297,8 @@ fn errors_name_the_line_but_no_value() {
             "line 2: workers: expected u8",
         ),
         ("c.toml", "zip = hunter2", "line 1: in toml, a value needs quotes"),
+        ("c.toml", "zip: hunter2", "line 1"),
+        ("c.json", "zip: hunter2", "line 1"),
         ("c.env", "zip=\"hunter2", "line 1: the closing quote"),
     ] {
         let typed = reason(read::<Shop>(name, &[("", text)]).map(drop));

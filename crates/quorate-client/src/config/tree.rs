@@ -92,42 +92,30 @@ impl Node {
     }
 }
 
-/// Parses a value with the readers of `quoratectl import`. As there, `name` suggests the format.
-///
-/// A JSON or YAML document is read as such under any name, because version 0.5 knew no other formats.
+/// Parses a value with the readers of `quoratectl import`. As there, `name` gives the format. Without one in its name, a
+/// value is JSON or YAML.
 pub(super) fn parse(name: &str, text: &[u8], may_be_scalar: bool) -> io::Result<(Node, Vec<Warning>)> {
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
     let first_line = document::first_line(&mut &*text).unwrap_or_default();
     let named = Format::named(name.as_ref());
     let is_table = document::is_section(&first_line) && matches!(named, None | Some(Format::Toml));
     let has_assignments = is_table || document::is_assignment(&first_line);
-    let other = named.filter(|format| format.has_assignments() && (has_assignments || !may_be_scalar));
-    let json = first_line
-        .starts_with(['{', '[', '"', '/'])
-        .then_some(Format::Json);
-    let formats = match has_assignments {
-        true => [other, json, Some(Format::Yaml)],
-        false => [json, Some(Format::Yaml), other],
-    };
-    let mut failure = None;
-    for format in formats.into_iter().flatten() {
-        let error = match read(text, format) {
-            // To YAML, a file of another format is one long text.
-            Ok((root, _))
-                if root.value.as_ref().is_some_and(|value| !value.is_empty()) && other.is_some() =>
-            {
-                continue;
-            }
-            Ok((root, _)) if root.value.is_some() && has_assignments && !may_be_scalar => unnamed(),
-            Ok(document) => return Ok(document),
-            Err(_) if has_assignments && other.is_none() => unnamed(),
-            Err(error) => error,
-        };
-        if failure.is_none() || named == Some(format) {
-            failure = Some(error);
-        }
+    // A single word, such as the variant of an enum, can stand under a name like `app.env`.
+    let named = named.filter(|format| !format.has_assignments() || has_assignments || !may_be_scalar);
+    if let Some(format) = named {
+        return read(text, format);
     }
-    Err(failure.unwrap_or_else(unnamed))
+    // YAML has no comments like those of JSON, and JSON has no lists like `[a, b]`.
+    let document = match first_line.starts_with(['{', '[', '"', '/']) {
+        true => read(text, Format::Json).or_else(|error| read(text, Format::Yaml).map_err(|_| error)),
+        false => read(text, Format::Yaml),
+    };
+    match document {
+        // To YAML, lines of name=value are one long text.
+        Ok((root, _)) if has_assignments && root.value.is_some() && !may_be_scalar => Err(unnamed()),
+        Err(_) if has_assignments => Err(unnamed()),
+        document => document,
+    }
 }
 
 fn unnamed() -> io::Error {
