@@ -41,8 +41,7 @@ max-learners: 1
 target-voters: 0
 # With `target-voters`, how long a voter can be unreachable before a learner replaces it.
 replace-after: 5m
-# Keep the current cluster version and store format, so that you can roll back to etcd 3.5 or 3.6 after a migration, or to
-# an earlier Quorate version after an upgrade.
+# Keep the current cluster version, so that you can roll back to etcd 3.5 or 3.6 after a migration.
 keep-cluster-version: false
 
 # Interval between leader heartbeats, in milliseconds. Set it to roughly the round-trip time between members.

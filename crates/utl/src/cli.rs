@@ -68,9 +68,6 @@ pub enum Command {
     Migrate(Migrate),
     /// Go back to etcd: rewrite a stopped member's data in etcd's format
     Revert(Revert),
-    /// Convert a stopped member's data for a Quorate version older than 0.1.3. Later versions don't need this
-    #[command(hide = true)]
-    Downgrade(Downgrade),
     /// Move a stopped member's data to a different storage engine
     Convert(Convert),
     /// Reset the root password the next time the member starts
@@ -98,16 +95,6 @@ pub struct Passwd {
     /// Path to the data directory of any voting member
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data_dir: PathBuf,
-}
-
-#[derive(Args, Debug)]
-pub struct Downgrade {
-    /// Path to the Quorate data directory
-    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub data_dir: PathBuf,
-    /// Path to the WAL directory [default: inside the data directory]
-    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub wal_dir: Option<PathBuf>,
 }
 
 #[derive(Args, Debug)]
@@ -301,14 +288,6 @@ const PAGES: &[Page] = &[
         examples: &[(
             "Reset a lost root password",
             "quorateutl passwd --data-dir=/var/lib/quorate",
-        )],
-    },
-    Page {
-        path: "downgrade",
-        args: &[],
-        examples: &[(
-            "Prepare to roll back to version 0.1.2",
-            "quorateutl downgrade --data-dir=/var/lib/quorate",
         )],
     },
     Page {

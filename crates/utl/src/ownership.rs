@@ -24,7 +24,6 @@ impl Ownership {
             Command::Defrag(flags) => (Some(&flags.data_dir), None),
             Command::Passwd(flags) => (Some(&flags.data_dir), None),
             Command::Migrate(flags) => (Some(&flags.data_dir), None),
-            Command::Downgrade(flags) => (Some(&flags.data_dir), None),
             Command::Hashkv(flags) => (flags.args.first(), None),
             Command::Revert(flags) => (Some(&flags.data_dir), flags.wal_dir.as_ref()),
             Command::Convert(flags) => (Some(&flags.member.data_dir), None),

@@ -228,15 +228,7 @@ impl Environment for Process<'_> {
             Err(error) => return Fetched::Failed(format!("cannot create a store: {error:#}")),
         };
         let (open_store, dir) = (self.open_store.clone(), request.dir.clone());
-        let keeps_version = self.config.keep_cluster_version;
-        let convert = move || {
-            engines::import(&dir, &open_store, storage::Pace::UNLIMITED)?;
-            // The earlier version must still be able to open the repaired store.
-            if keeps_version {
-                node::downgrade_store(&*open_store(&dir)?)?;
-            }
-            Ok(())
-        };
+        let convert = move || Ok(engines::import(&dir, &open_store, storage::Pace::UNLIMITED)?);
         let own = Authenticator::open(&self.config.data_dir, (cluster, member), self.connector.clone());
         let (connector, source) = (&*self.connector, (engine, Some(&*own)));
         let fetch = || peer::fetch_store(source, connector, url, (cluster, stage), needed, &request.dir);

@@ -1,21 +1,20 @@
 //! The one gate for features that would stop a member with an earlier version, such as a new kind of entry.
 //!
 //! A member stops if it receives a log entry that it doesn't understand, or a store in a newer format. A feature that needs
-//! either gets a name here, and is only used while `all_support` confirms that every member, including the learners, has
-//! just reported that name. A member that doesn't respond supports nothing. Neither does one with `--keep-cluster-version`,
-//! apart from what its store already uses. You can therefore abandon a rolling upgrade at any point before its last step.
+//! either gets a name here, and is only used while `first_without` confirms that every member, including the learners, has
+//! just reported that name. A member that doesn't respond supports nothing. You can therefore abandon a rolling
+//! upgrade at any point before its last step.
 //!
 //! | Name | Allows |
 //! | --- | --- |
-//! | `store-format-3` | changing the store to format 3 |
+//! | `store-format-3` | a member of 0.6 to change its store to format 3 |
 //! | `site-changes` | demoting a voter in a switch of sites. From then on, new members get a snapshot instead of the log |
-//! | `raise-revision` | raising the revision after a restore or a loss. That cannot wait for all members, so `lifecycle/lost_writes.rs` has its own rule, and `--keep-cluster-version` has no effect on it |
+//! | `raise-revision` | raising the revision after a restore or a loss. That cannot wait for all members, so `lifecycle/lost_writes.rs` has its own rule |
 //! | `pending-voters` | listing a new voter that counts only after its first contact. Only the voters that are up are asked |
 //! | `replica` | nothing; it tells automatic replacement to leave this learner alone |
 //!
 //! This check only covers the current members. A member running an earlier release may join later and will need a snapshot
-//! that it can read, so the sender of a snapshot asks the receiver every time. Any new kind of log entry has to allow for
-//! such a member too.
+//! that it can read. Any new store format or kind of log entry has to allow for such a member.
 
 use crate::Peers;
 use membership::Cluster;
@@ -35,8 +34,6 @@ seeded_bugs::declare! {
         SilenceAccepted,
         /// Any capability counts as the one in question.
         NameNotCompared,
-        /// The store format counts although the member reports its capabilities.
-        ReportIgnored,
     }
 }
 
@@ -53,6 +50,14 @@ pub(crate) enum Capability {
 }
 
 impl Capability {
+    /// What this version supports.
+    pub const ALL: [Capability; 4] = [
+        Capability::StoreFormat3,
+        Capability::SiteChanges,
+        Capability::Raise,
+        Capability::PendingVoters,
+    ];
+
     /// Returns the name in the peer protocol, which never changes.
     pub fn name(self) -> &'static str {
         match self {
@@ -64,27 +69,14 @@ impl Capability {
     }
 }
 
-/// Returns the capabilities that follow from the newest store format that a member accepts.
-pub(crate) fn of_store_format(format: u8) -> Vec<String> {
-    Vec::from_iter((format >= 3).then(|| Capability::StoreFormat3.name().to_owned()))
-}
-
-/// Returns whether [`first_without`] finds no member.
-pub(crate) async fn all_support(
-    peers: &dyn Peers,
-    cluster: &Cluster,
-    own: MemberId,
-    capability: Capability,
-) -> bool {
-    first_without(peers, cluster, own, capability).await.is_none()
-}
+const _: () = assert!(mvcc::FORMAT == 3, "a new format needs a new capability");
 
 /// Returns a member that lacks a capability.
 ///
 /// Asks all other members, because any of them may have been rolled back since its last response. A member that does not
 /// respond supports nothing. Call only after this member is ready: until then, it may not know all others.
 #[seeded_bug(CapabilityBug::LearnersIgnored, member.id != own => _ && !member.is_learner)]
-#[seeded_bug(CapabilityBug::SilenceAccepted, names.unwrap_or_default() => names.unwrap_or(of_store_format(u8::MAX)))]
+#[seeded_bug(CapabilityBug::SilenceAccepted, names.unwrap_or_default() => names.unwrap_or(vec![capability.name().to_owned()]))]
 #[seeded_bug(CapabilityBug::NameNotCompared, name == capability.name() => true)]
 pub(crate) async fn first_without(
     peers: &dyn Peers,
@@ -93,7 +85,7 @@ pub(crate) async fn first_without(
     capability: Capability,
 ) -> Option<MemberId> {
     for member in cluster.members().filter(|member| member.id != own) {
-        let response = tokio::time::timeout(PEER_TIMEOUT, of_member(peers, member.id)).await;
+        let response = tokio::time::timeout(PEER_TIMEOUT, peers.capabilities(member.id)).await;
         let names = response.ok().flatten();
         if !names
             .unwrap_or_default()
@@ -104,14 +96,6 @@ pub(crate) async fn first_without(
         }
     }
     None
-}
-
-#[seeded_bug(CapabilityBug::ReportIgnored, peers.capabilities(member).await => None)]
-async fn of_member(peers: &dyn Peers, member: MemberId) -> Option<Vec<String>> {
-    match peers.capabilities(member).await {
-        Some(names) => Some(names),
-        None => peers.store_format(member).await.map(of_store_format),
-    }
 }
 
 #[cfg(test)]
@@ -128,26 +112,17 @@ mod tests {
     /// The behaviour of another member.
     #[derive(Clone, Copy, Debug)]
     enum Other {
-        /// Reports these capabilities, and accepts format 3.
         Reports(&'static [&'static str]),
-        /// An earlier version, which reports only its store format.
-        HasFormat(u8),
-        /// The same, but its request for the format never ends.
-        HangsAtFormat,
         Hangs,
         Unreachable,
     }
 
     /// Each behaviour, and whether it supports format 3. The name is written out, because it must never change.
-    const OTHERS: [(Other, bool); 10] = [
+    const OTHERS: [(Other, bool); 6] = [
         (Other::Reports(&["store-format-3"]), true),
         (Other::Reports(&["of-a-later-version", "store-format-3"]), true),
         (Other::Reports(&["store-format-30"]), false),
         (Other::Reports(&[]), false),
-        (Other::HasFormat(2), false),
-        (Other::HasFormat(3), true),
-        (Other::HasFormat(4), true),
-        (Other::HangsAtFormat, false),
         (Other::Hangs, false),
         (Other::Unreachable, false),
     ];
@@ -169,15 +144,6 @@ mod tests {
                     Box::pin(ready(Some(names.iter().map(|it| it.to_string()).collect())))
                 }
                 Other::Hangs => Box::pin(pending()),
-                _ => Box::pin(ready(None)),
-            }
-        }
-
-        fn store_format(&self, member: MemberId) -> BoxFuture<Option<u8>> {
-            match self.get(member) {
-                Other::Reports(_) => Box::pin(ready(Some(3))),
-                Other::HasFormat(format) => Box::pin(ready(Some(format))),
-                Other::Hangs | Other::HangsAtFormat => Box::pin(pending()),
                 Other::Unreachable => Box::pin(ready(None)),
             }
         }
@@ -220,11 +186,13 @@ mod tests {
         };
         let cluster = Cluster::from_members(ClusterId(7), (0..=others.len() as u64).map(member).collect());
         let peers = Others(others.to_vec());
-        let decision = all_support(&peers, &cluster, OWN, Capability::StoreFormat3);
+        let decision = first_without(&peers, &cluster, OWN, Capability::StoreFormat3);
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_time().start_paused(true).build().unwrap();
         let in_time = runtime.block_on(async { tokio::time::timeout(2 * PEER_TIMEOUT, decision).await });
-        in_time.expect("a member that hangs delays the decision by one timeout")
+        in_time
+            .expect("a member that hangs delays the decision by one timeout")
+            .is_none()
     }
 
     /// Returns the clusters of three members in which the decision is wrong.
@@ -242,7 +210,7 @@ mod tests {
         wrong
     }
 
-    /// Fault: the store changes to a format that a member cannot read, or never changes.
+    /// Fault: a feature is used although it stops a member, or is never used.
     #[test]
     fn a_capability_needs_every_voter_and_learner() {
         assert_eq!(wrong_decisions(), [""; 0]);

@@ -125,4 +125,4 @@ pub use tasks::leader_calls::OneWayBug;
 #[doc(hidden)]
 pub use tasks::publish::ReadyBug;
 
-pub use mvcc::{FORMAT as STORE_FORMAT, downgrade as downgrade_store};
+pub use mvcc::FORMAT as STORE_FORMAT;

@@ -19,8 +19,8 @@ seeded_bugs::declare! {
         PurgedUnderReader,
         /// An export contains obsolete records.
         ObsoleteExported,
-        /// The conversion to format 2 leaves obsolete records.
-        ObsoleteDowngraded,
+        /// Compaction takes the revisions of format 2 for later ones, and leaves their rows in `versions`.
+        OldVersionRowsKept,
         /// An evicted row is copied back over a newer one.
         EvictedRowWins,
         /// Older views read rows that were cached after them.

@@ -19,7 +19,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use model::Revision;
 use parking_lot::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use storage::{Backend, Batch, ColumnFamily};
 
@@ -41,10 +41,8 @@ pub(crate) struct Shared {
     /// See [`Store::limit_obsolete_bytes`].
     pub(crate) obsolete_bytes_max: AtomicU64,
     pub loader: Mutex<CacheLoader>,
-    pub allows_newest_format: AtomicBool,
     pub revision_bytes_max: AtomicUsize,
     pub split: PublishedSplit,
-    format: AtomicU8,
     allocated: AtomicU64,
     in_use: AtomicU64,
     row_cache_bytes: AtomicU64,
@@ -72,11 +70,13 @@ pub(crate) struct WriterState {
     /// Batches of the next commit that the backend already has. Until that commit, no view may be published.
     pub spilled: u64,
     pub live: LiveSize,
-    can_purge: bool,
+    /// Compaction leaves obsolete log records to a purge, instead of deleting them.
+    pub can_purge: bool,
 }
 
 impl Store {
     /// Opens the store in `backend`, which may be empty. Fills the row cache only if the store is small.
+    /// A store of an older format gets the current one.
     ///
     /// Fails if the rows are corrupt or of a newer format.
     pub fn open(backend: Arc<dyn Backend>, options: Options) -> Result<(Store, Writer)> {
@@ -90,10 +90,8 @@ impl Store {
             purger: Mutex::default(),
             obsolete_bytes_max: AtomicU64::new(u64::MAX),
             loader: Mutex::default(),
-            allows_newest_format: AtomicBool::new(false),
             revision_bytes_max: AtomicUsize::new(usize::MAX),
             split: PublishedSplit::default(),
-            format: AtomicU8::new(0),
             allocated: AtomicU64::new(0),
             in_use: AtomicU64::new(0),
             row_cache_bytes: AtomicU64::new(0),
@@ -123,18 +121,6 @@ impl Store {
     /// Changes [`Options::compaction_hash`] for the compactions that have not begun.
     pub fn set_compaction_hash(&self, enabled: bool) {
         self.shared.compaction_hash.store(enabled, Ordering::Relaxed);
-    }
-
-    /// Returns the format of the store.
-    pub fn format(&self) -> u8 {
-        self.shared.format.load(Ordering::Relaxed)
-    }
-
-    /// Lets the next commit change the store to [`FORMAT`](crate::FORMAT), which makes writes and compactions cheaper.
-    /// Earlier versions open such a store only after [`downgrade`](crate::downgrade). Its space is freed by
-    /// [`Store::purge_step`].
-    pub fn allow_newest_format(&self, allowed: bool) {
-        self.shared.allows_newest_format.store(allowed, Ordering::Relaxed);
     }
 
     /// Limits the memory for the changes of one revision. A request that needs more is written in several batches, and
@@ -188,7 +174,6 @@ impl Shared {
     /// Publishes sizes and compaction progress, so that readers need not wait for the lock, which is held during disk
     /// writes.
     pub fn update_stats(&self, state: &WriterState) {
-        self.format.store(state.meta.format(), Ordering::Relaxed);
         self.allocated.store(state.meta.allocated, Ordering::Relaxed);
         self.row_cache_bytes
             .store(state.backend.cached_bytes() as u64, Ordering::Relaxed);
@@ -206,6 +191,7 @@ impl Shared {
 impl WriterState {
     pub fn load(backend: Arc<dyn Backend>, options: Options) -> Result<(WriterState, View)> {
         crate::write::undo::roll_back(&*backend, options)?;
+        StoreMeta::upgrade(&*backend)?;
         let snapshot = backend.snapshot()?;
         let meta = StoreMeta::load(&*snapshot)?;
         let compaction = CompactionProgress::load(&*snapshot)?;
@@ -246,11 +232,6 @@ impl WriterState {
             can_purge,
         };
         Ok((state, view))
-    }
-
-    /// Returns whether compaction leaves obsolete log records to a purge, instead of deleting them.
-    pub fn leaves_obsolete_records(&self) -> bool {
-        self.can_purge && self.meta.upgraded_at.is_some()
     }
 
     /// Returns the pin of the views after a compaction step.

@@ -60,9 +60,6 @@ pub async fn upgrade_and_roll_back(old: &Build, new: &Build) -> Result<()> {
                 upgrade.add_and_remove_member(version).await?;
             }
         }
-        if version == Version::New {
-            upgrade.wait_for_newest_format().await;
-        }
     }
     let summary = workload.finish(&upgrade.cluster).await?;
     let revision = upgrade.cluster.assert_same_hash().await;
@@ -79,10 +76,6 @@ impl Upgrade<'_> {
             status.code().is_none_or(|code| code == 0 || code == 143),
             "member {member} ended with {status}"
         );
-        if version == Version::Old {
-            let data_dir = format!("--data-dir={}", self.cluster.members[member].data_dir().display());
-            self.builds[Version::New as usize].utl(&["downgrade", &data_dir])?;
-        }
         self.cluster.members[member].set_binary(&self.builds[version as usize].server);
         self.versions[member] = version;
         if !with_snapshot {
@@ -102,21 +95,6 @@ impl Upgrade<'_> {
             self.cluster.members[member].stop().await;
         }
         anyhow::bail!("member {member} did not need a snapshot")
-    }
-
-    /// Makes sure that the rollback has stores and snapshots to convert.
-    async fn wait_for_newest_format(&self) {
-        for member in &self.cluster.members {
-            eventually(TIMEOUT, async || {
-                let (_, metrics) = e2e_tests::get(member.client_port, "/metrics").await?;
-                ensure!(
-                    metrics.contains("\nquorate_store_format 3\n"),
-                    "the store has an earlier format"
-                );
-                Ok(())
-            })
-            .await;
-        }
     }
 
     async fn received_snapshot(&self, member: usize) -> Result<bool> {

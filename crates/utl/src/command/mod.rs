@@ -5,7 +5,6 @@ mod completion;
 mod config_file;
 mod convert;
 mod defrag;
-mod downgrade;
 mod hash_kv;
 mod init;
 mod migrate;
@@ -67,7 +66,6 @@ fn dispatch(cli: &Cli, printer: &Printer, engines: Engines) -> Result<Summary> {
         Command::Backup(Backup::Choose(flags)) => backup::choose(flags),
         Command::Member(command) => crate::member::run(command, timeout, engines),
         Command::Migrate(flags) => migrate::run(flags, timeout, engines),
-        Command::Downgrade(flags) => downgrade::run(flags, timeout, engines),
         Command::Revert(flags) => revert::run(flags, timeout, engines),
         Command::Convert(flags) => convert::run(flags, timeout, engines),
         Command::Passwd(flags) => passwd::run(flags, printer, engines),

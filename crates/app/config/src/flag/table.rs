@@ -43,7 +43,7 @@ flags! {
         "replace-after" Duration, "TIME", "5m" => Full,
             "With --target-voters, how long a voter can be unreachable before it is replaced";
         "keep-cluster-version" Bool, "", "false" => Full,
-            "Keep the current cluster version and store format, so that you can roll back";
+            "Keep the current cluster version, so that you can roll back to etcd";
         "heartbeat-interval" Unsigned, "MS", "100" => Full,
             "Interval between leader heartbeats, in milliseconds";
         "election-timeout" Unsigned, "MS", "1000" => Full,

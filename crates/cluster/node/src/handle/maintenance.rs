@@ -165,22 +165,14 @@ impl Handle {
         Ok((self.snapshot_unchecked()?, warning))
     }
 
-    /// Returns the newest format in which this member takes a snapshot. With `keep_cluster_version`, that is the format of its
-    /// store, so that the earlier version can still open it.
+    /// Returns the newest format in which this member takes a snapshot.
     pub fn accepted_store_format(&self) -> u8 {
-        match self.node.options.keep_cluster_version {
-            true => self.node.state.store.format(),
-            false => mvcc::FORMAT,
-        }
+        mvcc::FORMAT
     }
 
     /// Returns the names of the capabilities that this member reports to the others.
     pub fn capabilities(&self) -> Vec<String> {
-        let mut names = crate::capabilities::of_store_format(self.accepted_store_format());
-        let changes_sites = !self.node.options.keep_cluster_version;
-        names.extend(changes_sites.then(|| Capability::SiteChanges.name().to_owned()));
-        names.push(Capability::Raise.name().to_owned());
-        names.push(Capability::PendingVoters.name().to_owned());
+        let mut names = Vec::from(Capability::ALL.map(|capability| capability.name().to_owned()));
         names.extend(self.is_replica().then(|| REPLICA.to_owned()));
         names
     }

@@ -1,5 +1,5 @@
 //! Verifies the snapshots that this member sends and receives. Both sides do, because the other may be an older version.
-//! Converts them for such a version, and for members with another storage engine.
+//! Converts them for members with another storage engine.
 
 use super::IntegrityBug;
 use super::state::Outgoing;
@@ -36,7 +36,6 @@ impl Transport for VerifyingTransport {
             message,
             checkpoint,
             store: node.store.backend(),
-            needs_conversion: false,
             needs_rows: false,
         };
         node.integrity.unasked.lock().push(outgoing);
@@ -64,19 +63,14 @@ impl Job for SnapshotSender {
                 message,
                 checkpoint,
                 store,
-                needs_conversion,
                 needs_rows,
             } = snapshot;
             let verified = node
                 .verify_own(store, checkpoint.path())
                 .map_err(mvcc::Error::from);
-            let prepared = verified.and_then(|()| match needs_conversion {
-                true => node.convert(checkpoint),
+            let prepared = verified.and_then(|()| match needs_rows {
+                true => node.export(store, checkpoint),
                 false => Ok(checkpoint.clone()),
-            });
-            let prepared = prepared.and_then(|checkpoint| match needs_rows {
-                true => node.export(store, &checkpoint),
-                false => Ok(checkpoint),
             });
             match prepared {
                 Ok(checkpoint) => node
@@ -98,14 +92,12 @@ impl Shared {
         std::mem::take(&mut *self.integrity.unasked.lock())
     }
 
-    /// Sends a snapshot to a member that reads formats up to `format` and runs `engine`, after the verification and
-    /// conversion it needs.
+    /// Sends a snapshot to a member that runs `engine`, after the verification and conversion it needs.
     #[seeded_bug(IntegrityBug::DamageSent, snapshot.store.checkpoint_verifier().is_some() => false)]
-    pub fn queue_snapshot(&self, mut snapshot: Outgoing, format: u8, engine: Option<&str>) {
+    pub fn queue_snapshot(&self, mut snapshot: Outgoing, engine: Option<&str>) {
         snapshot.needs_rows = needs_rows(&*snapshot.store, engine);
-        snapshot.needs_conversion = format < self.state.store.format();
         let needs_verification = snapshot.store.checkpoint_verifier().is_some();
-        if !needs_verification && !snapshot.needs_conversion && !snapshot.needs_rows {
+        if !needs_verification && !snapshot.needs_rows {
             return self
                 .options
                 .transport
@@ -113,19 +105,6 @@ impl Shared {
         }
         self.integrity.outgoing.lock().push(snapshot);
         self.wakeups.snapshots.wake();
-    }
-
-    /// Returns a copy in the format of earlier versions. Other members may be receiving the checkpoint itself.
-    fn convert(&self, checkpoint: &Checkpoint) -> mvcc::Result<Checkpoint> {
-        tracing::info!(
-            index = checkpoint.index(),
-            "converting a snapshot for a member that runs an earlier version"
-        );
-        let (_links, store) = self.open_linked(checkpoint.path(), "converting")?;
-        mvcc::downgrade(&*store)?;
-        let converted = checkpoint.converted(self.scratch("converted"));
-        store.checkpoint(converted.path())?;
-        Ok(converted)
     }
 
     /// Returns the rows of a checkpoint of `store`, for a member with another engine.

@@ -53,8 +53,6 @@ pub(crate) struct Outgoing {
     pub message: Bytes,
     pub checkpoint: Checkpoint,
     pub store: Arc<dyn Backend>,
-    /// The receiver cannot read the format of the checkpoint.
-    pub needs_conversion: bool,
     /// The receiver cannot open the files of this member's engine.
     pub needs_rows: bool,
 }

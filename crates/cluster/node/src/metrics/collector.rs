@@ -153,7 +153,7 @@ impl NodeCollector {
         gauges.db_in_use.set(number(sizes.in_use));
         let backend = node.store.backend().name().unwrap_or_default();
         gauges.storage_backend.with_label_values(&[backend]).set(1);
-        gauges.store_format.set(node.state.store.format().into());
+        gauges.store_format.set(mvcc::FORMAT.into());
         gauges.row_cache.set(number(node.state.store.row_cache_bytes()));
         gauges.open_reads.set(0);
         let view = node.state.store.view();

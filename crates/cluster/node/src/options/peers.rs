@@ -88,7 +88,7 @@ pub trait Peers: Send + Sync + 'static {
     /// Returns the newest format of the store that a member can read; `None` if it does not respond.
     fn store_format(&self, member: MemberId) -> BoxFuture<Option<u8>> {
         let _ = member;
-        Box::pin(std::future::ready(Some(mvcc::FORMAT_INITIAL)))
+        Box::pin(std::future::ready(Some(mvcc::FORMAT)))
     }
 
     /// Returns the name of a member's storage engine, which is empty if it has none. `None` if the member does not report

@@ -6,7 +6,7 @@ pub(crate) mod leader_calls;
 mod member_lists;
 pub(crate) mod publish;
 mod removal;
-mod store_format;
+mod snapshot_receivers;
 mod traces;
 mod versions;
 mod voter_quotas;
@@ -21,8 +21,7 @@ pub(crate) fn spawn_all(node: &Arc<NodeInner>) {
     tokio::spawn(versions::run(node.clone()));
     tokio::spawn(auto_compaction::run(node.clone()));
     tokio::spawn(removal::run(node.clone()));
-    tokio::spawn(store_format::upgrade(node.clone()));
-    tokio::spawn(store_format::ask_receivers(node.clone()));
+    tokio::spawn(snapshot_receivers::run(node.clone()));
     tokio::spawn(crate::space::enforcement::monitor(node.shared.clone()));
     tokio::spawn(voter_quotas::run(node.shared.clone()));
     tokio::spawn(crate::leases::checkpoints::run(node.clone()));

@@ -19,8 +19,6 @@ pub struct Net {
     /// Partitioned members.
     partitioned: Mutex<HashSet<u64>>,
     dir: PathBuf,
-    /// Members that claim to read only the initial format of the store.
-    pub earlier_versions: Mutex<HashSet<u64>>,
 }
 
 impl Net {
@@ -131,16 +129,6 @@ impl Peers for Link {
     fn version(&self, member: MemberId) -> BoxFuture<Option<String>> {
         let up = self.net.reach(self.member, member.0).is_some();
         Box::pin(async move { up.then(|| "3.7.1".to_owned()) })
-    }
-
-    fn store_format(&self, member: MemberId) -> BoxFuture<Option<u8>> {
-        let is_earlier = self.net.earlier_versions.lock().contains(&member.0);
-        let format = if is_earlier {
-            mvcc::FORMAT_INITIAL
-        } else {
-            mvcc::FORMAT
-        };
-        Box::pin(std::future::ready(self.peer(member).ok().map(|_| format)))
     }
 
     fn hash_kv(&self, member: MemberId, revision: Revision) -> BoxFuture<Result<pb::HashKvResponse>> {

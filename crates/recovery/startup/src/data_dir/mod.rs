@@ -20,7 +20,6 @@
 //! [`NewMember`] creates a store and a log from a snapshot. With [`Staging`], a member does that for itself at its start.
 
 mod accepted_loss;
-mod downgrade;
 mod etcd_members;
 #[doc(hidden)]
 pub mod handoff;
@@ -44,7 +43,6 @@ pub use crate::files::disk::{Disk, Step};
 pub use crate::files::error::{Error, Result};
 pub use crate::files::layout::current_store;
 pub use accepted_loss::{AcceptedLoss, ConsentBug};
-pub use downgrade::check_log_for_downgrade;
 pub use import::import_received_snapshot;
 #[doc(hidden)]
 pub use marker::MarkerBug;

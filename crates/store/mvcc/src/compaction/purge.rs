@@ -1,4 +1,4 @@
-//! Frees the space of obsolete log records, which compaction only accounts for in format 3.
+//! Frees the space of obsolete log records, which compaction only accounts for.
 //!
 //! A pass finds the retained records, and has the engine rewrite the extents that have the fewest of them. That removes
 //! rows from all snapshots, and is durable at once. So it waits until the compaction steps that made them obsolete are
@@ -79,13 +79,13 @@ struct Pass {
 
 impl Store {
     /// Does the next piece of the work that returns the space of compacted versions to the file system. A housekeeping
-    /// thread must call this repeatedly if the store has format 3. One step per pass reads all keys.
+    /// thread must call this repeatedly. One step per pass reads all keys.
     #[seeded_bug(MvccBug::PurgedBeforeDurable, is_durable(&*engine, pass.reclaimed)? => true)]
     #[seeded_bug(MvccBug::PurgedUnderReader, pin.strong_count() > 0 => false)]
     pub fn purge_step(&self) -> Result<PurgeProgress> {
         let purger = &mut *self.shared.purger.lock();
         let state = self.shared.state.lock();
-        if !state.leaves_obsolete_records() {
+        if !state.can_purge {
             return Ok(PurgeProgress::Idle);
         }
         if purger.epoch != state.epoch {

@@ -1,11 +1,11 @@
-//! Tells the log records that compaction has kept from the obsolete ones that format 3 leaves in `log`.
+//! Tells the log records that compaction has kept from the obsolete ones that it leaves in `log`.
 //!
 //! Nothing stored says which are obsolete. As in a tracing garbage collector, a record is kept if something refers to
 //! it: a row of `current`, or a record that compaction has not processed. Reads of keys only follow such references. So
 //! this is needed only for scans of the whole log, and to purge it.
 
 use super::revision_set::{RevisionSet, RevisionSetBuilder};
-use crate::format::meta::{CompactionProgress, StoreMeta};
+use crate::format::meta::CompactionProgress;
 use crate::format::{ALL_ROWS, LogRow, Row, log_revision};
 use crate::{MvccBug, Result, Sizes};
 use model::{EventKind, Revision, RevisionKey};
@@ -29,7 +29,7 @@ impl Retained {
     #[seeded_bug(MvccBug::DeletionPurged, progress.has_removed_delete(at) => true)]
     pub fn find(snapshot: &dyn Snapshot) -> Result<Retained> {
         let progress = CompactionProgress::load(snapshot)?;
-        if progress.reclaimed == 0 || StoreMeta::load(snapshot)?.upgraded_at.is_none() {
+        if progress.reclaimed == 0 {
             return Ok(Retained::default());
         }
         let from = progress.first_unprocessed();

@@ -4,7 +4,7 @@
 //! records after the last compaction and up to T. Each record makes the version it replaced obsolete. A deletion below
 //! T is obsolete itself, together with its tombstone in `current`. A deletion at T stays until the next compaction,
 //! because a watcher may still start at T (etcd #18089). Nothing else is read, whatever the number of keys.
-//! In format 3, the obsolete records stay in `log` until purge.rs frees their space, if the engine can purge.
+//! The obsolete records stay in `log` until purge.rs frees their space, if the engine can purge.
 //!
 //! The scan runs in steps. Each step writes its removals and its position in one batch, between two commits of the
 //! writer. A crash therefore loses whole steps, which are then repeated. The writer and a step can conflict only at a
@@ -111,7 +111,7 @@ impl Store {
             epoch: state.epoch,
             finished,
             meta: state.meta,
-            leaves_records: state.leaves_obsolete_records(),
+            leaves_records: state.can_purge,
             starts: state.compaction.job.is_none(),
             job: state.compaction.job.unwrap_or(new_job),
         })
@@ -216,6 +216,7 @@ struct GarbageBatch {
 impl GarbageBatch {
     #[seeded_bug(SeededBug::CompactionDropsTombstone, task.leaves_records => false)]
     #[seeded_bug(SeededBug::CompactionDropsTombstone, at.main < job.target => at.main <= job.target)]
+    #[seeded_bug(MvccBug::OldVersionRowsKept, task.meta.is_dense(..) => false)]
     #[seeded_bug(MvccBug::LandmarkKept, is_landmark(..) => false)]
     #[seeded_bug(SeededBug::CompactionDropsReadable, row.kind == EventKind::Delete => {
         if row.is_live() && at.main < job.target {

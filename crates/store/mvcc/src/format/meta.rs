@@ -2,8 +2,8 @@
 //!
 //! `mvcc/head` is part of every batch that changes one of its numbers. Its first byte is the format, whose highest bit is
 //! set while a large request is partly written. That is the only time that undo records exist. A member opens formats 1 to
-//! 3, and leaves a store with a newer one untouched. A new store starts in format 2, and every such store is also valid in
-//! format 3, so the upgrade takes a single batch.
+//! 3, and leaves a store with a newer one untouched. It only writes format 3. The rows of the older formats are valid in
+//! that one, so the upgrade rewrites nothing but this row.
 //!
 //! `revision` is the newest revision, and remains even if all its rows have been compacted. `compacted` is the oldest
 //! readable revision, or -1 before the first compaction, and `previous` is the value before that. `written` is the total
@@ -17,17 +17,15 @@
 use crate::{Error, Result};
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{Revision, RevisionKey};
-use storage::{ColumnFamily, Snapshot};
+use storage::{Backend, Batch, ColumnFamily, Snapshot};
 
 /// Key of [`StoreMeta`] in the meta family.
 pub(crate) const STORE_META_KEY: &[u8] = b"mvcc/head";
 /// Key of [`CompactionProgress`] in the meta family.
 pub(crate) const COMPACTION_PROGRESS_KEY: &[u8] = b"mvcc/sweep";
 
-/// Newest format of the store; see format/mod.rs.
+/// Format of every open store; see format/mod.rs.
 pub const FORMAT: u8 = 3;
-/// Format of a new store, until [`crate::Store::allow_newest_format`].
-pub const FORMAT_INITIAL: u8 = 2;
 /// Oldest format version that can be read. Its rows are valid in this version too.
 const FORMAT_OLDEST: u8 = 1;
 /// Added to the format while the store has spilled batches, so that versions which cannot roll them back refuse it.
@@ -46,8 +44,8 @@ pub(crate) struct StoreMeta {
     pub written: u64,
     /// Maximum of the bytes in use since the last defragmentation.
     pub allocated: u64,
-    /// The last revision that was written in format 2; `None` while the store has that format.
-    pub upgraded_at: Option<Revision>,
+    /// The last revision that was written in format 2 or earlier, or 0.
+    pub upgraded_at: Revision,
 }
 
 /// Progress of compaction, written with the removals of each step.
@@ -77,7 +75,7 @@ impl Default for StoreMeta {
             previous: Revision::NEVER_COMPACTED,
             written: 0,
             allocated: 0,
-            upgraded_at: None,
+            upgraded_at: Revision(0),
         }
     }
 }
@@ -98,38 +96,48 @@ impl StoreMeta {
         row.map_or_else(|| Ok(StoreMeta::default()), |row| StoreMeta::decode(&row))
     }
 
-    pub fn format(&self) -> u8 {
-        self.upgraded_at.map_or(FORMAT_INITIAL, |_| FORMAT)
+    /// Marks a store of an older format as one of format 3. That must precede all other writes: a version that finds
+    /// format 2 in this row would misread what they leave behind.
+    pub(crate) fn upgrade(backend: &dyn Backend) -> Result<()> {
+        let row = backend.get(ColumnFamily::Meta, STORE_META_KEY)?;
+        if let Some(row) = row.filter(|row| row.first() != Some(&FORMAT)) {
+            let mut batch = Batch::new();
+            batch.put(
+                ColumnFamily::Meta,
+                STORE_META_KEY,
+                StoreMeta::decode(&row)?.encode(),
+            );
+            backend.write(batch)?;
+        }
+        Ok(())
     }
 
     /// Returns whether the changes of `revision` were written in format 2, with a row in `versions` for each.
     pub fn is_dense(&self, revision: Revision) -> bool {
-        self.upgraded_at.is_none_or(|last| revision <= last)
+        revision <= self.upgraded_at
     }
 
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(49);
-        out.put_u8(self.format());
+        out.put_u8(FORMAT);
         out.put_i64(self.revision.0);
         out.put_i64(self.compacted.0);
         out.put_i64(self.previous.0);
         out.put_u64(self.written);
         out.put_u64(self.allocated);
-        if let Some(revision) = self.upgraded_at {
-            out.put_i64(revision.0);
-        }
+        out.put_i64(self.upgraded_at.0);
         out.freeze()
     }
 
     /// Like [`StoreMeta::encode`], for a store that also has a part of the next commit.
     pub(crate) fn encode_spilled(&self) -> Bytes {
-        [&[self.format() | SPILLED], &self.encode()[1..]].concat().into()
+        [&[FORMAT | SPILLED], &self.encode()[1..]].concat().into()
     }
 
     /// Returns whether a row comes from [`StoreMeta::encode_spilled`].
     pub(crate) fn is_spilled(row: &[u8]) -> bool {
         row.first()
-            .is_some_and(|format| (FORMAT_INITIAL..=FORMAT).contains(&(format ^ SPILLED)))
+            .is_some_and(|format| (FORMAT_OLDEST..=FORMAT).contains(&(format ^ SPILLED)))
     }
 
     pub fn decode(row: &[u8]) -> Result<StoreMeta> {
@@ -154,14 +162,15 @@ impl StoreMeta {
         };
         let [revision, compacted, previous, written, allocated] = numbers_of(numbers)?;
         let (revision, compacted) = (revision as i64, compacted as i64);
+        // A store written by a tool may have only a compacted revision.
+        let revision = Revision(revision.max(compacted));
         Ok(StoreMeta {
-            // A store written by a tool may have only a compacted revision.
-            revision: Revision(revision.max(compacted)),
+            revision,
             compacted: Revision(compacted),
             previous: Revision(previous as i64),
             written,
             allocated,
-            upgraded_at,
+            upgraded_at: upgraded_at.unwrap_or(revision),
         })
     }
 }
@@ -245,12 +254,9 @@ mod tests {
             previous: Revision(-1),
             written: 1 << 40,
             allocated: 7,
-            upgraded_at: None,
+            upgraded_at: Revision(4),
         };
-        for upgraded_at in [None, Some(Revision(4))] {
-            let meta = StoreMeta { upgraded_at, ..meta };
-            assert_eq!(StoreMeta::decode(&meta.encode()).unwrap(), meta);
-        }
+        assert_eq!(StoreMeta::decode(&meta.encode()).unwrap(), meta);
         let next = RevisionKey {
             main: Revision(3),
             sub: 4,
@@ -286,7 +292,11 @@ mod tests {
         row[0] = 0;
         assert!(matches!(StoreMeta::decode(&row), Err(Error::Format { .. })));
         row[0] = FORMAT_OLDEST;
-        assert_eq!(StoreMeta::decode(&row).unwrap(), StoreMeta::default());
+        let upgraded = StoreMeta {
+            upgraded_at: Revision::EMPTY_STORE,
+            ..StoreMeta::default()
+        };
+        assert_eq!(StoreMeta::decode(&row[..41]).unwrap(), upgraded);
         row[0] = FORMAT;
         assert!(matches!(StoreMeta::decode(&row[..9]), Err(Error::Corrupt(_))));
     }

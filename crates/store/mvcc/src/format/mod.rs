@@ -54,8 +54,8 @@
 //! - `current` has one row for each key that exists at a readable revision: its newest version, or the tombstone of its
 //!   deletion.
 //! - `log` has every version that is needed to read at or above the `compacted` revision. Older versions remain until
-//!   compaction reaches them, or in format 3, until they are purged. A record that compaction has processed is only live if
-//!   `current` or a later record refers to it, or if it is a deletion at the compacted revision.
+//!   they are purged, or until compaction reaches them if the engine cannot purge. A record that compaction has processed is
+//!   only live if `current` or a later record refers to it, or if it is a deletion at the compacted revision.
 //! - `versions` indexes every deletion after which the key was recreated. It also indexes some of the changes that
 //!   compaction hasn't processed yet. For revisions that were written in format 2, these are the versions that each change
 //!   replaced. For later ones, they are the puts whose version number is a multiple of 8, or whose `KeyValue` is at least
@@ -142,7 +142,7 @@ pub(crate) struct EncodedChange {
     pub kv: Bytes,
     /// The key, a slice of the KeyValue.
     pub key: Bytes,
-    /// Whether format 3 has a row for it in `versions`.
+    /// Whether it has a row in `versions`.
     pub is_landmark: bool,
 }
 

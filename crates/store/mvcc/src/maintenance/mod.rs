@@ -1,6 +1,5 @@
-//! Work on the whole store: hashes, the consistency check, the export, and the conversion to an older format.
+//! Work on the whole store: hashes, the consistency check and the export.
 
-pub(crate) mod downgrade;
 mod export;
 pub(crate) mod hash;
 pub(crate) mod hash_cache;

@@ -48,21 +48,21 @@ impl<'a> Verify<'a> {
                 self.meta, self.compaction
             ));
         }
-        let (logged, expected) = self.log()?;
-        let (indexed, newest) = (self.versions()?, self.current()?);
-        if indexed != expected || self.meta.upgraded_at.is_none() && logged != indexed + newest {
+        let (expected, indexed) = (self.log()?, self.versions()?);
+        self.current()?;
+        if indexed != expected {
             return corrupt(format!(
-                "{logged} versions in log, {indexed} in versions, {newest} in current"
+                "log needs {expected} rows in versions, which has {indexed}"
             ));
         }
         self.counts()
     }
 
     /// Checks that every retained log record has its rows in `versions`, and that the version it replaced exists as long
-    /// as a readable revision needs it. Returns the numbers of these records and of these rows.
-    fn log(&self) -> Result<(u64, u64)> {
+    /// as a readable revision needs it. Returns the number of these rows.
+    fn log(&self) -> Result<u64> {
         let mut cursor = self.snapshot.scan(ColumnFamily::Log, ALL_ROWS)?;
-        let (mut records, mut entry_points, mut bytes) = (0, 0, 0);
+        let (mut entry_points, mut bytes) = (0, 0);
         while let Some((row_key, row)) = cursor.next()? {
             let at = log_revision(row_key)?;
             if !self.retained.contains(at) {
@@ -110,7 +110,6 @@ impl<'a> Verify<'a> {
             if let Some(replaced) = replaced {
                 self.replaced(at, fields.key, replaced.at, replaced.kv_len)?;
             }
-            records += 1;
             bytes += Sizes::of_version(row.kv.len() as u64);
         }
         let in_use = self.meta.written.checked_sub(self.compaction.reclaimed);
@@ -119,7 +118,7 @@ impl<'a> Verify<'a> {
                 "versions have {bytes} bytes, but {in_use:?} are accounted for"
             ));
         }
-        Ok((records, entry_points))
+        Ok(entry_points)
     }
 
     fn replaced(&self, by: RevisionKey, key: &[u8], at: RevisionKey, kv_len: u64) -> Result<()> {
@@ -166,9 +165,8 @@ impl<'a> Verify<'a> {
             if logged.map(|fields| fields.key) != Some(&key[..]) {
                 return corrupt(format!("version {}/{} is not in log", at.main, at.sub));
             }
-            rows += 1;
         }
-        Ok(rows)
+        Ok(())
     }
 
     fn newest(&self, key: &[u8]) -> Result<Option<RevisionKey>> {
@@ -178,9 +176,8 @@ impl<'a> Verify<'a> {
 
     /// Checks that every row of `current` is the end of its log record, or equals it except for the value. Returns the
     /// number of rows.
-    fn current(&self) -> Result<u64> {
+    fn current(&self) -> Result<()> {
         let mut cursor = self.snapshot.scan(ColumnFamily::Current, ALL_ROWS)?;
-        let mut rows = 0;
         while let Some((key, row)) = cursor.next()? {
             let parsed = Row::parse(row)?;
             let (at, stored) = (parsed.at()?, Fields::parse(parsed.kv)?);
@@ -206,9 +203,8 @@ impl<'a> Verify<'a> {
             if !is_logged {
                 return corrupt(format!("current version {}/{} is not in log", at.main, at.sub));
             }
-            rows += 1;
         }
-        Ok(rows)
+        Ok(())
     }
 
     fn counts(&self) -> Result<()> {

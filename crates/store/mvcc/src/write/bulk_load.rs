@@ -39,7 +39,7 @@ seeded_bugs::declare! {
         WrittenKeyForgotten,
         /// The last part of a run is not written.
         RunCutShort,
-        /// Replaced versions and tombstones get no row in `versions`.
+        /// Landmarks and replaced tombstones get no row in `versions`.
         VersionsMissing,
         /// The count index includes deleted keys.
         TombstonesCounted,
@@ -106,8 +106,11 @@ impl<'a> BulkLoad<'a> {
         self.meta.written += Sizes::of_version(change.kv.len() as u64);
         self.live_keys += u64::from(kind == EventKind::Put);
         self.live_keys -= u64::from(superseded.and_then(ReplacedRow::version).is_some());
-        if let Some(superseded) = superseded {
-            self.add_version(fields.key, superseded);
+        if change.is_landmark {
+            self.add_version(fields.key, at, EventKind::Put);
+        }
+        if let Some(ReplacedRow::Tombstone(deleted)) = superseded {
+            self.add_version(fields.key, deleted, EventKind::Delete);
         }
         let row = current_row(&change.row, Options::default().large_value())?;
         // The key of the change would keep a large value in memory.
@@ -201,13 +204,8 @@ impl<'a> BulkLoad<'a> {
         row.as_deref().map(superseded).transpose()
     }
 
-    /// A new store has format 2, in which every replaced version has a row.
     #[seeded_bug(BulkLoadBug::VersionsMissing, return)]
-    fn add_version(&mut self, key: &[u8], superseded: ReplacedRow) {
-        let (at, kind) = match superseded {
-            ReplacedRow::Version(version) => (version.at, EventKind::Put),
-            ReplacedRow::Tombstone(at) => (at, EventKind::Delete),
-        };
+    fn add_version(&mut self, key: &[u8], at: RevisionKey, kind: EventKind) {
         self.run_bytes += key.len() + ROW_OVERHEAD_BYTES;
         self.versions
             .push((version_key::encode(key, at), version_kind(kind)));

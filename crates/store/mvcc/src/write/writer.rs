@@ -325,9 +325,6 @@ impl Writer {
         meta.allocated = state.meta.allocated.max(in_use);
         move_tombstones(&mut self.replaced_tombstones, &state, &mut batch);
         undo::delete_records(&mut batch, state.spilled);
-        if meta.upgraded_at.is_none() && self.shared.allows_newest_format.load(Ordering::Relaxed) {
-            meta.upgraded_at = Some(meta.revision);
-        }
         if meta != state.meta {
             batch.put(ColumnFamily::Meta, STORE_META_KEY, meta.encode());
         }
@@ -485,13 +482,9 @@ impl Writer {
             usage.record(&encoded.key, before, encoded.kv.len() as u64, is_live);
         }
         self.batch.put(ColumnFamily::Log, encoded.log_key, encoded.log);
-        let entry_point = match superseded {
-            _ if !self.meta.is_dense(at.main) => encoded.is_landmark.then_some(at),
-            Some(ReplacedRow::Version(replaced)) => Some(replaced.at),
-            Some(ReplacedRow::Tombstone(_)) | None => None,
-        };
-        self.entry_points
-            .extend(entry_point.map(|at| version_key::encode(&encoded.key, at)));
+        if encoded.is_landmark {
+            self.entry_points.push(version_key::encode(&encoded.key, at));
+        }
         if let Some(ReplacedRow::Tombstone(at)) = superseded {
             self.replaced_tombstones
                 .push((version_key::encode(&encoded.key, at), at));

@@ -131,9 +131,10 @@ fn verify_detects_corruption() {
         |batch| batch.delete(ColumnFamily::Current, "a"),
         |batch| batch.put(ColumnFamily::Current, "b", bytes("nonsense")),
         |batch| {
+            // The landmark of the eighth version, at revision 9.
             batch.delete(
                 ColumnFamily::Versions,
-                &b"a\0\x01\xff\xff\xff\xff\xff\xff\xff\xfd\xff\xff\xff\xff\xff\xff\xff\xff"[..],
+                &b"a\0\x01\xff\xff\xff\xff\xff\xff\xff\xf6\xff\xff\xff\xff\xff\xff\xff\xff"[..],
             )
         },
         |batch| batch.delete(ColumnFamily::Log, &b"\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\0"[..]),
@@ -148,8 +149,9 @@ fn verify_detects_corruption() {
     ];
     for corrupt in corruptions {
         let mut fixture = Fixture::new();
-        fixture.put("a", "1");
-        fixture.put("a", "2");
+        for version in 1..=8 {
+            fixture.put("a", &version.to_string());
+        }
         fixture.put("b", "1");
         let mut batch = Batch::new();
         corrupt(&mut batch);

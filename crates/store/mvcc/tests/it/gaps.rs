@@ -63,7 +63,6 @@ fn play(seed: u64) -> u64 {
         writes: 0,
         is_untouched: true,
     };
-    world.fixture.store.allow_newest_format(seed.is_multiple_of(2));
     let mut continued = 0;
     // In long runs, the store merges its record before the clients return.
     let (steps, has_operator) = if seed.is_multiple_of(5) {

@@ -12,6 +12,7 @@ mod gaps;
 mod hashes;
 mod import;
 mod model;
+mod old_formats;
 mod purge;
 mod random;
 mod scenarios;

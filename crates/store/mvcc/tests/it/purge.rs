@@ -56,7 +56,6 @@ impl Backend for Refusing {
 fn records_left(refusals: Vec<Result<bool>>) -> usize {
     let backend = Arc::new(Refusing(MemoryBackend::new().with_purges(), Mutex::new(refusals)));
     let (store, mut writer) = Store::open(backend.clone(), OPTIONS).unwrap();
-    store.allow_newest_format(true);
     for version in 1..=100 {
         let mut tx = writer.begin();
         tx.put(bytes("key"), bytes("value"), 0).unwrap();
@@ -93,7 +92,6 @@ fn a_purge_that_the_engine_skips_or_fails_is_repeated() {
 fn obsolete_records_beyond_the_limit_are_removed_however_few_they_are() {
     let backend = Arc::new(MemoryBackend::new().with_purges());
     let (store, mut writer) = Store::open(backend.clone(), OPTIONS).unwrap();
-    store.allow_newest_format(true);
     for number in 0..1050 {
         let mut tx = writer.begin();
         tx.put(bytes(&format!("{}", number % 1000)), bytes("value"), 0)

@@ -1,10 +1,10 @@
-//! Random requests against the store and the model, with compactions, purges, changes of the format, crashes and reads
-//! at any revision in between. Runs on the memory backend and on RocksDB.
+//! Random requests against the store and the model, with compactions, purges, crashes and reads at any revision in
+//! between. Half of the runs begin with a history in format 2. Runs on the memory backend and on RocksDB.
 
 use crate::engines::{Engine, RocksDb};
 use crate::model::{Event, Model};
 use crate::support::Fixture;
-use crate::{hashes, import};
+use crate::{hashes, import, old_formats};
 use ::support::SplitMix64;
 use bytes::Bytes;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse};
@@ -13,7 +13,6 @@ use mvcc::{ChangesLimit, Error, KeyChange, MvccBug, PurgeProgress, Read, Revisio
 use std::ops::Bound::Unbounded;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use storage::faulty::{FaultyBackend, Operation};
 use storage::memory::MemoryBackend;
 
 mod large;
@@ -129,22 +128,23 @@ impl<E: Engine> Run<E> {
     }
 
     fn steps(mut self, steps: usize) -> u64 {
+        if self.random.percent(50) {
+            self.begin_in_format_2();
+        }
         for _ in 0..steps {
             match self.random.below(120) {
                 0..50 => self.request(),
                 50..72 => self.commit(),
                 72..80 => self.compact(),
                 80..92 => self.compaction_step(),
-                92..96 => self.read(),
-                96..100 => self.fixture.store.allow_newest_format(true),
+                92..100 => self.read(),
                 100..103 => self.hold_view(),
                 // Flushes and restarts of a real engine take most of the time.
                 103.. if !E::KEEPS_SOME && self.random.percent(60) => self.read(),
                 103..111 => self.purge(),
                 111..114 => self.cache_steps(),
                 114..116 => self.flush(),
-                116..119 => self.crash(),
-                _ => self.downgrade(),
+                _ => self.crash(),
             }
         }
         self.commit();
@@ -273,23 +273,16 @@ impl<E: Engine> Run<E> {
         self.flush();
     }
 
-    /// Restarts after a conversion to format 2. Sometimes a crash interrupts that.
-    fn downgrade(&mut self) {
-        self.crash();
-        let stopped = Arc::new(self.fixture.backend.crash(0));
-        if E::KEEPS_SOME && self.random.percent(50) {
-            let faulty = FaultyBackend::new(E::handle(&stopped));
-            faulty.fail_nth(Operation::Flush, 1);
-            let _ = mvcc::downgrade(&faulty);
-            self.fixture = Fixture::open_with(
-                stopped.crash(self.random.below(4) as usize),
-                options(&mut self.random),
-            );
-        } else {
-            mvcc::downgrade(&*E::handle(&stopped)).unwrap();
-            self.fixture = Fixture::open_with(stopped.crash(0), options(&mut self.random));
-            assert_eq!(self.fixture.store.format(), mvcc::FORMAT_INITIAL);
+    fn begin_in_format_2(&mut self) {
+        for _ in 0..self.random.below(60) {
+            self.request();
         }
+        self.commit();
+        self.flush();
+        let stopped = Arc::new(self.fixture.backend.crash(0));
+        old_formats::rewrite_as_format_2(&*E::handle(&stopped), &self.committed.events);
+        self.fixture = Fixture::open_with(stopped.crash(0), options(&mut self.random));
+        self.flush();
         self.check();
     }
 
@@ -306,7 +299,6 @@ impl<E: Engine> Run<E> {
         };
         let batches = self.random.below(most) as usize;
         self.fixture = Fixture::open_with(self.fixture.backend.crash(batches), options(&mut self.random));
-        self.fixture.store.allow_newest_format(self.random.percent(50));
         self.held = None;
         self.committed = self.durable[batches].clone();
         self.model = self.committed.clone();

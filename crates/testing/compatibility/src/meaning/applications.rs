@@ -3,7 +3,7 @@
 use crate::{Build, TIMEOUT};
 use anyhow::{Context, Result, ensure};
 use e2e_tests::{Cluster, Setup, eventually};
-use etcd_client::{Client, ConnectOptions};
+use etcd_client::{Client, CompactionOptions, ConnectOptions};
 
 /// Prepares each use with `old`, and continues it with `new`.
 pub async fn upgrade_applications(old: &Build, new: &Build) -> Result<()> {
@@ -77,45 +77,43 @@ async fn empty_token_type(old: &Build, new: &Build) -> Result<()> {
     Ok(())
 }
 
-/// A member with the flag gets a snapshot from one that has the newest format, and then goes back to the release.
+/// With the flag, 0.6 keeps its store in format 2. Such a store is upgraded and rolled back, and such a member gets a
+/// snapshot in format 3.
 async fn kept_format(old: &Build, new: &Build) -> Result<()> {
     let setup = Setup::default()
+        .flag("--keep-cluster-version=true")
         .flag("--snapshot-count=5")
         .flag("--snapshot-catchup-entries=1");
-    let mut cluster = new.prepare(setup, 1);
+    let mut cluster = old.prepare(setup, 1);
+    restart(&mut cluster, 0, old).await;
+    let mut client = cluster.client().await;
+    for _ in 0..20 {
+        client.put("key", "value", None).await?;
+    }
     restart(&mut cluster, 0, new).await;
-    let client = cluster.client().await;
-    eventually(TIMEOUT, async || {
-        client.clone().put("key", "value", None).await?;
-        let (_, metrics) = e2e_tests::get(cluster.members[0].client_port, "/metrics").await?;
-        ensure!(
-            metrics.contains("\nquorate_store_format 3\n"),
-            "the format is old"
-        );
-        Ok(())
-    })
-    .await;
+    let mut client = cluster.client().await;
+    client
+        .compact(10, Some(CompactionOptions::new().with_physical()))
+        .await?;
     // A defragmentation flushes the store, and the log is released with later entries.
+    let released = |cluster: &Cluster| cluster.members[0].log().matches("saved snapshot").count();
+    let before = released(&cluster);
     eventually(TIMEOUT, async || {
         for _ in 0..10 {
             client.clone().put("key", "value", None).await?;
         }
         client.clone().defragment().await?;
-        ensure!(
-            cluster.members[0].log().contains("saved snapshot"),
-            "the log is not released"
-        );
+        ensure!(released(&cluster) > before, "the log is not released");
         Ok(())
     })
     .await;
     let added = cluster.add_member(true).await;
-    cluster.members[added].replace_flag("keep-cluster-version", &["--keep-cluster-version=true".into()]);
-    cluster.members[added].set_binary(&new.server);
+    cluster.members[added].set_binary(&old.server);
     cluster.members[added].start();
     cluster.members[added].wait_for_log("applied snapshot").await;
     cluster.promote(added).await;
-    wait_for_metric(&cluster, added, "quorate_store_format 2\n").await;
-    restart(&mut cluster, added, old).await;
+    cluster.assert_same_hash().await;
+    restart(&mut cluster, 0, old).await;
     cluster.assert_same_hash().await;
     Ok(())
 }

@@ -35,7 +35,6 @@ const HIDDEN: &[(&str, &[&str])] = &[
     ("quoratectl", &["downgrade"]),
     ("quoratectl", &["lease", "owners"]),
     ("quoratectl", &["ui"]),
-    ("quorateutl", &["downgrade"]),
     ("quorateutl", &["migrate"]),
 ];
 

@@ -130,7 +130,6 @@ const WHEN_STOPPED: &[&str] = &[
     "utl defrag --data-dir=DATA",
     "utl migrate --data-dir=DATA --target-version=3.7",
     "utl convert --data-dir=DATA --storage-backend=fjall",
-    "utl downgrade --data-dir=restored",
     "utl revert --data-dir=latest",
     "utl passwd --data-dir=DATA",
     "utl split-brain show --data-dir=DATA",

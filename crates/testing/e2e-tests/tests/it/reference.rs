@@ -45,7 +45,7 @@ fn the_quoratectl_reference_is_current() {
 fn the_quorateutl_reference_is_current() {
     let mut page = Page::new("quorateutl reference", QUORATEUTL);
     page.add_tool("quorateutl", "quorateutl --help");
-    page.add_unlisted("quorateutl", &["downgrade", "migrate"]);
+    page.add_unlisted("quorateutl", &["migrate"]);
     page.check("quorateutl");
 }
 

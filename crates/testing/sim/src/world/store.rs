@@ -374,7 +374,7 @@ fn row_hash(family: ColumnFamily, key: &[u8], value: &[u8]) -> u64 {
         return hash(family, key, value);
     }
     let part = &value[1..value.len().min(33)];
-    // A change of the format writes the head of an empty store, which means the same as no head.
+    // The head of an empty store means the same as no head.
     match part == [1, -1, -1, 0].map(i64::to_be_bytes).as_flattened() {
         true => 0,
         false => hash(family, key, part),

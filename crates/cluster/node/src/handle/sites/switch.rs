@@ -76,15 +76,12 @@ impl Handle {
     /// A demotion would stop a member that does not know it.
     async fn check_demotions(&self, cluster: &Cluster) -> Result<(), SiteError> {
         let (options, own) = (&self.node.options, self.member_id());
-        let lacking = match options.keep_cluster_version {
-            true => Some(own),
-            false => first_without(&*options.peers, cluster, own, Capability::SiteChanges).await,
-        };
+        let lacking = first_without(&*options.peers, cluster, own, Capability::SiteChanges).await;
         let Some(id) = lacking else { return Ok(()) };
         let name = name(cluster, id);
-        Err(match id == own || options.peers.version(id).await.is_some() {
+        Err(match options.peers.version(id).await.is_some() {
             true => SiteError::Refused(format!(
-                "member {name} runs etcd or an earlier version, or has --keep-cluster-version; upgrade or remove it"
+                "member {name} runs etcd, or Quorate 0.6 with --keep-cluster-version; upgrade or remove it"
             )),
             false => SiteError::NotReady(format!("member {name} does not respond; start or remove it")),
         })

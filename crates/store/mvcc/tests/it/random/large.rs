@@ -99,7 +99,6 @@ impl<E: Engine> Run<E> {
         faulty.fail_nth(Operation::Flush, 1);
         drop(mvcc::Store::open(Arc::new(faulty), mvcc::Options::default()));
         self.fixture = Fixture::open_with(stopped.crash(kept()), options(&mut self.random));
-        self.fixture.store.allow_newest_format(self.random.percent(50));
         self.model = self.committed.clone();
     }
 
