@@ -32,18 +32,8 @@ ctl_at() {
 
 resolves() { getent hosts "$1" >/dev/null; }
 
-# Succeeds if the cluster's DNS works, and denies the name $1. getent does not tell that from a failed lookup, but bash reports
-# the resolver's error.
-is_unknown() {
-    resolves "kubernetes.default.svc.${PEER_DOMAIN#*.*.svc.}" && ! resolves "$1" &&
-        [[ $(LC_ALL=C timeout 5 bash -c ": <>/dev/tcp/$1./2379" 2>&1) == *"Name or service not known"* ]]
-}
-
-# Succeeds with an image of 0.4 or older, which lacks the commands that the pods and hooks run.
-is_old_image() { ! quorate container chart check 2>/dev/null; }
-
 # A Secret that was made from a file often ends with a newline, which is not part of the stored password. Fails if there is
-# nothing to remove, or with an image of 0.3.
+# nothing to remove.
 trim_password() {
     local password
     password=$(printf %s "${ETCDCTL_PASSWORD:-}" | quorate container password 2>/dev/null) || return 1
@@ -68,23 +58,19 @@ list_members() {
     list_members "$1"
 }
 
-# Prints "ID is-learner" for the entries of the pod $1 in `members`.
-members_of() { awk -F', ' -v host="//$1.$PEER_DOMAIN:" 'index($4, host) { print $1, $6 }' <<<"$members"; }
-
-# Prints the names of all pods but this one: those that the release is to have, and more if the StatefulSet was scaled
-# manually. A Job has no POD_NAME and gets all.
-other_pods() {
+# Prints the names of the pods that the release is to have, and more if the StatefulSet was scaled manually.
+pods() {
     local number=0
     while ((number < REPLICAS)) || resolves "$SET_NAME-$number.$PEER_DOMAIN"; do
-        [ "$SET_NAME-$number" = "${POD_NAME:-}" ] || echo "$SET_NAME-$number"
+        echo "$SET_NAME-$number"
         number=$((number + 1))
     done
 }
 
-# Finds another member that reaches a quorum. Sets `members`, and `endpoint` to its URL.
+# Finds a member that reaches a quorum. Sets `members`, and `endpoint` to its URL.
 find_cluster() {
     local pod url
-    for pod in $(other_pods); do
+    for pod in $(pods); do
         url=$(client_url "$pod")
         # An old address in a DNS cache can lead to another cluster.
         if list_members "$url" && [[ $members == *".$PEER_DOMAIN:"* ]]; then

@@ -86,22 +86,8 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if and $isOn (not $isOld) }}168h{{ else }}1h{{ end }}
 {{- end }}
 
-{{- define "quorate.oldImageWarning" -}}
-WARNING: the image is 0.4 or older. It keeps an existing cluster running, but cannot found or restore one with this chart. Upgrade it now, so that you can recover from a disaster.
-{{- end }}
-
 {{- define "quorate.scriptsDigest" -}}
 {{ printf "%s%s" (.Files.Get "files/common.sh") (.Files.Get "files/start.sh") | sha256sum | trunc 16 }}
-{{- end }}
-
-{{/* Not empty if an upgrade must run the image to learn its age. Only one that restarts the pods anyway does. */}}
-{{- define "quorate.checksImage" -}}
-{{- $old := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.fullname" .) }}
-{{- if and .Release.IsUpgrade $old (not (include "quorate.imageRelease" .)) }}
-{{- $pod := $old.spec.template }}
-{{- $digest := dig "metadata" "annotations" "quorate/scripts" "" $pod }}
-{{- if or (ne (first $pod.spec.containers).image (include "quorate.image" .)) (ne $digest (include "quorate.scriptsDigest" .)) }}yes{{ end }}
-{{- end }}
 {{- end }}
 
 {{/* The label `job` of the members' metrics. Alerts count the members of a job, so each release needs its own. */}}
@@ -261,6 +247,9 @@ tolerations: {{ toYaml . | nindent 2 }}
 {{- end }}
 
 {{- define "quorate.validate" -}}
+{{- if regexMatch `^0\.[0-4]$` (include "quorate.imageRelease" .) }}
+{{- fail "this chart cannot run an image older than 0.5. Upgrade the chart and the image to 0.6 first, and then raise image.tag together with the chart" }}
+{{- end }}
 {{- range $name, $_ := .Values.settings }}
 {{- if or (has $name (list "name" "data-dir" "wal-dir" "config-file" "force-new-cluster" "cert-file" "key-file" "trusted-ca-file" "client-cert-auth")) (hasPrefix "initial-cluster" $name) (hasPrefix "initial-advertise" $name) (hasPrefix "listen-" $name) (hasPrefix "advertise-" $name) (hasPrefix "discovery" $name) (hasPrefix "peer-" $name) }}
 {{- fail (printf "settings.%s: the chart sets this flag itself" $name) }}

@@ -33,10 +33,7 @@ spec:
           image: {{ include "quorate.image" $ }}
           imagePullPolicy: {{ $.Values.image.pullPolicy }}
           securityContext: {{ toYaml $.Values.containerSecurityContext | nindent 12 }}
-          command:
-            - bash
-            - -c
-            - | {{ printf "%s\n%s" ($.Files.Get "files/common.sh") ($.Files.Get "files/scale-down.sh") | nindent 14 }}
+          command: [quorate, container, chart, scale-down]
           env:
             - name: REPLICAS
               value: {{ $.Values.replicaCount | quote }}

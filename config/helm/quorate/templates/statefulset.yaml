@@ -164,7 +164,7 @@ spec:
                   - -c
                   - |
                     [ ! -w /proc/1/fd/2 ] || exec 2>>/proc/1/fd/2
-                    {{- printf "%s\n%s" (.Files.Get "files/common.sh") (.Files.Get "files/pre-stop.sh") | nindent 20 }}
+                    exec quorate container chart pre-stop
           {{- end }}
           startupProbe:
             httpGet: {path: /livez, port: metrics}

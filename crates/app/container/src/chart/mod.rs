@@ -41,7 +41,7 @@ pub(crate) fn run(args: &[String], engines: Engines) -> ExitCode {
 
 async fn dispatch(args: &[String], engines: Engines) -> Result<ExitCode, String> {
     match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
-        // Fails with older images, which is how the chart's scripts recognize them.
+        // After a rollback, the scripts of chart 0.6 ask this before they run any other command.
         Some(("check", [])) => {}
         Some(("secrets", [])) => secrets::run().await?,
         Some(("start", settings)) => return pod::run(settings, engines).await,
