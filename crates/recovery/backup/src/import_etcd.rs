@@ -3,8 +3,10 @@
 use crate::database::BboltReader;
 use crate::schema::ConfState;
 use crate::{Error, Restored, Result};
+use apply::ConsistentIndex;
 use bytes::Bytes;
-use model::{LogIndex, Term};
+use membership::rows::Kind;
+use model::{LogIndex, MemberId, Term};
 use prost::Message;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -46,18 +48,18 @@ impl BboltReader {
     /// the member can continue from there. The store is durable when this returns.
     ///
     /// Takes the voters from the row `confState`, which is reliable only in a database that Quorate wrote. The crate
-    /// `data-dir` imports those of etcd.
+    /// `startup` imports those of etcd.
     pub fn import_data_dir(&self, backend: Arc<dyn Backend>) -> Result<Restored> {
         let mut rows = Batch::new();
         self.members(&mut rows)?;
         let (index, term) = self.applied()?;
-        for (key, value) in [
-            ("applied_index", index.0.to_be_bytes().to_vec()),
-            ("applied_term", term.0.to_be_bytes().to_vec()),
-            ("configuration", self.configuration()?),
-        ] {
-            rows.put(ColumnFamily::Meta, key, value);
+        let configuration = self.configuration()?.into();
+        ConsistentIndex {
+            index,
+            term,
+            configuration,
         }
+        .store(&mut rows, true);
         self.take_over(backend, rows)
     }
 
@@ -69,7 +71,7 @@ impl BboltReader {
     }
 
     fn members(&self, batch: &mut Batch) -> Result<()> {
-        for (bucket, kind) in [("members", b'm'), ("members_removed", b'r')] {
+        for (bucket, kind) in [("members", Kind::Member), ("members_removed", Kind::Removed)] {
             let mut rows = self.rows(bucket)?;
             while let Some((key, value)) = rows.next()? {
                 let id = std::str::from_utf8(key)
@@ -78,8 +80,8 @@ impl BboltReader {
                     .ok_or_else(|| {
                         Error::Database(format!("invalid key {} in {bucket}", key.escape_ascii()))
                     })?;
-                let value = if kind == b'm' { value } else { b"" };
-                let key = [&[kind][..], &id.to_be_bytes()].concat();
+                let value = if kind == Kind::Member { value } else { b"" };
+                let key = kind.key(MemberId(id));
                 batch.put(ColumnFamily::Members, key, Bytes::copy_from_slice(value));
             }
         }

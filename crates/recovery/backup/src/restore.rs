@@ -3,9 +3,11 @@
 use crate::database::BboltReader;
 use crate::history::parse_version_key;
 use crate::{Error, Result};
+use apply::Alarms;
 use bytes::Bytes;
-use model::Revision;
+use lease::rows::{attachment_key, decode_lease_key};
 use model::pb::etcdserverpb::AlarmMember;
+use model::{LeaseId, MemberId, Revision};
 use mvcc::BulkLoad;
 use prost::Message;
 use std::collections::HashSet;
@@ -73,7 +75,7 @@ impl BboltReader {
         let keys = load.finish(newest, compacted, &mut |key, lease| {
             // As in etcd, keys of a lease that does not exist remain without it.
             if leases.contains(&lease) {
-                attachments.push((lease as u64, Bytes::from([&lease.to_be_bytes(), key].concat())));
+                attachments.push((lease as u64, attachment_key(LeaseId(lease), key)));
             }
             if attachments.len() == BATCH_ROWS {
                 attach(&*backend, &mut attachments)?;
@@ -110,21 +112,24 @@ impl BboltReader {
         let mut leases = HashSet::new();
         let mut rows = self.rows("lease")?;
         while let Some((key, value)) = rows.next()? {
-            let id = key.try_into().map_err(|_| invalid_row("lease", key))?;
-            leases.insert(i64::from_be_bytes(id));
+            let id = decode_lease_key(key).ok_or_else(|| invalid_row("lease", key))?;
+            leases.insert(id.0);
             put(batch, ColumnFamily::Lease, key, value);
         }
         Ok(leases)
     }
 
     fn auth(&self, batch: &mut Batch) -> Result<()> {
-        for (bucket, prefix) in [("authUsers", &b"user/"[..]), ("authRoles", b"role/")] {
+        for (bucket, prefix) in [("authUsers", auth::rows::USER), ("authRoles", auth::rows::ROLE)] {
             let mut rows = self.rows(bucket)?;
             while let Some((key, value)) = rows.next()? {
                 put(batch, ColumnFamily::Auth, &[prefix, key].concat(), value);
             }
         }
-        for (etcd_key, key) in [("authEnabled", &b"enabled"[..]), ("authRevision", b"revision")] {
+        for (etcd_key, key) in [
+            ("authEnabled", auth::rows::ENABLED),
+            ("authRevision", auth::rows::REVISION),
+        ] {
             if let Some(value) = self.get("auth", etcd_key.as_bytes())? {
                 put(batch, ColumnFamily::Auth, key, &value);
             }
@@ -134,20 +139,18 @@ impl BboltReader {
 
     fn cluster(&self, batch: &mut Batch) -> Result<()> {
         for (etcd_key, key) in [
-            ("clusterVersion", "cluster/version"),
-            ("downgrade", "cluster/downgrade"),
+            ("clusterVersion", membership::rows::VERSION),
+            ("downgrade", membership::rows::DOWNGRADE),
         ] {
             if let Some(value) = self.get("cluster", etcd_key.as_bytes())? {
-                put(batch, ColumnFamily::Meta, key.as_bytes(), &value);
+                put(batch, ColumnFamily::Meta, key, &value);
             }
         }
         let mut rows = self.rows("alarm")?;
         while let Some((key, _)) = rows.next()? {
             let alarm = AlarmMember::decode(key).map_err(|_| invalid_row("alarm", key))?;
-            let mut row = b"alarm/".to_vec();
-            row.extend(alarm.alarm.to_be_bytes());
-            row.extend(alarm.member_id.to_be_bytes());
-            put(batch, ColumnFamily::Meta, &row, b"");
+            let row = Alarms::row(alarm.alarm, MemberId(alarm.member_id));
+            batch.put(ColumnFamily::Meta, row, Bytes::new());
         }
         Ok(())
     }

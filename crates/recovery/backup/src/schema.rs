@@ -3,15 +3,16 @@
 use crate::pages::{FileLayout, PageWriter};
 use crate::tree::BTreeWriter;
 use crate::{Error, Result};
+use apply::Alarms;
 use bytes::Bytes;
-use model::pb::etcdserverpb::AlarmMember;
+use membership::rows::Kind;
 use model::{EventKind, LogIndex, Revision, RevisionKey, Term};
 use mvcc::{Read, View};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::ops::Bound;
-use storage::{ColumnFamily, Snapshot};
+use storage::{ColumnFamily, Cursor, Snapshot};
 
 /// Contents of a backup.
 pub struct Source<'a> {
@@ -115,13 +116,19 @@ fn fill<W: Write>(
     let buckets = [
         ("alarm", file.alarms()?),
         ("auth", file.auth()?),
-        ("authRoles", file.copy_with_prefix(ColumnFamily::Auth, b"role/")?),
-        ("authUsers", file.copy_with_prefix(ColumnFamily::Auth, b"user/")?),
+        (
+            "authRoles",
+            file.copy_with_prefix(ColumnFamily::Auth, auth::rows::ROLE)?,
+        ),
+        (
+            "authUsers",
+            file.copy_with_prefix(ColumnFamily::Auth, auth::rows::USER)?,
+        ),
         ("cluster", file.cluster()?),
         ("key", file.keys(source.view, versions)?),
         ("lease", file.copy_with_prefix(ColumnFamily::Lease, b"")?),
-        ("members", file.members(b'm')?),
-        ("members_removed", file.members(b'r')?),
+        ("members", file.members(Kind::Member)?),
+        ("members_removed", file.members(Kind::Removed)?),
         ("meta", file.meta(source)?),
     ];
     let mut root = BTreeWriter::new();
@@ -167,19 +174,10 @@ impl<W: Write> BboltWriter<'_, W> {
         tree.finish(&mut self.pages)
     }
 
-    /// Copies the rows of a column family whose keys have `prefix`, and removes it. The last byte of `prefix` must be
-    /// below 0xff.
+    /// Copies the rows of a column family whose keys have `prefix`, and removes it.
     fn copy_with_prefix(&mut self, family: ColumnFamily, prefix: &[u8]) -> Result<u64> {
-        let mut end = prefix.to_vec();
-        let end = match end.last_mut() {
-            Some(last) => {
-                *last += 1;
-                Bound::Excluded(&end[..])
-            }
-            None => Bound::Unbounded,
-        };
         let mut tree = BTreeWriter::new();
-        let mut cursor = self.rows.scan(family, (Bound::Included(prefix), end))?;
+        let mut cursor = scan_prefix(self.rows, family, prefix)?;
         while let Some((key, value)) = cursor.next()? {
             tree.put(&mut self.pages, &key[prefix.len()..], value)?;
         }
@@ -188,9 +186,12 @@ impl<W: Write> BboltWriter<'_, W> {
 
     fn auth(&mut self) -> Result<u64> {
         let mut rows = Rows::default();
-        rows.add("authEnabled", self.rows.get(ColumnFamily::Auth, b"enabled")?);
+        rows.add(
+            "authEnabled",
+            self.rows.get(ColumnFamily::Auth, auth::rows::ENABLED)?,
+        );
         // etcd stores the first revision when it creates a database.
-        let revision = self.rows.get(ColumnFamily::Auth, b"revision")?;
+        let revision = self.rows.get(ColumnFamily::Auth, auth::rows::REVISION)?;
         rows.add(
             "authRevision",
             Some(revision.unwrap_or_else(|| Bytes::copy_from_slice(&1u64.to_be_bytes()))),
@@ -202,26 +203,25 @@ impl<W: Write> BboltWriter<'_, W> {
         let mut rows = Rows::default();
         rows.add(
             "clusterVersion",
-            self.rows.get(ColumnFamily::Meta, b"cluster/version")?,
+            self.rows.get(ColumnFamily::Meta, membership::rows::VERSION)?,
         );
         rows.add(
             "downgrade",
-            self.rows.get(ColumnFamily::Meta, b"cluster/downgrade")?,
+            self.rows.get(ColumnFamily::Meta, membership::rows::DOWNGRADE)?,
         );
         self.write_sorted(rows)
     }
 
-    /// Writes members, or ids of removed members. The first byte of a key is `kind`, the rest is the id.
-    fn members(&mut self, kind: u8) -> Result<u64> {
+    /// Writes members, or ids of removed members.
+    fn members(&mut self, kind: Kind) -> Result<u64> {
         let mut rows = Rows::default();
-        let bounds = (Bound::Included(&[kind][..]), Bound::Excluded(&[kind + 1][..]));
-        let mut cursor = self.rows.scan(ColumnFamily::Members, bounds)?;
+        let mut cursor = scan_prefix(self.rows, ColumnFamily::Members, kind.prefix())?;
         while let Some((key, value)) = cursor.next()? {
-            let id = key[1..]
-                .try_into()
-                .map_err(|_| corrupt(ColumnFamily::Members, key))?;
-            let value = if kind == b'r' { b"removed" } else { value };
-            rows.add(format!("{:x}", u64::from_be_bytes(id)), Some(value));
+            let id = kind
+                .decode_key(key)
+                .ok_or_else(|| corrupt(ColumnFamily::Members, key))?;
+            let value = if kind == Kind::Removed { b"removed" } else { value };
+            rows.add(format!("{:x}", id.0), Some(value));
         }
         drop(cursor);
         self.write_sorted(rows)
@@ -230,15 +230,9 @@ impl<W: Write> BboltWriter<'_, W> {
     /// Writes alarms, which are keys without values.
     fn alarms(&mut self) -> Result<u64> {
         let mut rows = Rows::default();
-        let bounds = (Bound::Included(&b"alarm/"[..]), Bound::Excluded(&b"alarm0"[..]));
-        let mut cursor = self.rows.scan(ColumnFamily::Meta, bounds)?;
+        let mut cursor = scan_prefix(self.rows, ColumnFamily::Meta, Alarms::PREFIX)?;
         while let Some((key, _)) = cursor.next()? {
-            let corrupt = || corrupt(ColumnFamily::Meta, key);
-            let (alarm, member) = key[6..].split_first_chunk().ok_or_else(corrupt)?;
-            let alarm = AlarmMember {
-                alarm: i32::from_be_bytes(*alarm),
-                member_id: u64::from_be_bytes(member.try_into().map_err(|_| corrupt())?),
-            };
+            let alarm = Alarms::decode_row(key).ok_or_else(|| corrupt(ColumnFamily::Meta, key))?;
             rows.add(alarm.encode_to_vec(), Some([]));
         }
         drop(cursor);
@@ -273,6 +267,23 @@ impl<W: Write> BboltWriter<'_, W> {
         }
         tree.finish(&mut self.pages)
     }
+}
+
+/// Returns the rows whose keys have `prefix`. Its last byte must be below 0xff.
+fn scan_prefix<'a>(
+    rows: &'a dyn Snapshot,
+    family: ColumnFamily,
+    prefix: &[u8],
+) -> Result<Box<dyn Cursor + 'a>> {
+    let mut end = prefix.to_vec();
+    let end = match end.last_mut() {
+        Some(last) => {
+            *last += 1;
+            Bound::Excluded(&end[..])
+        }
+        None => Bound::Unbounded,
+    };
+    Ok(rows.scan(family, (Bound::Included(prefix), end))?)
 }
 
 /// A few rows, to be sorted by key.

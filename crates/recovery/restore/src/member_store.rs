@@ -15,7 +15,12 @@ use std::sync::Arc;
 use storage::{Backend, Batch, ColumnFamily};
 
 /// Prefixes of the rows of `meta` that outlive their cluster.
-const KEPT_META: [&[u8]; 4] = [b"mvcc/", b"alarm/", b"cluster/version", b"cluster/downgrade"];
+const KEPT_META: [&[u8]; 4] = [
+    mvcc::META_PREFIX,
+    apply::Alarms::PREFIX,
+    membership::rows::VERSION,
+    membership::rows::DOWNGRADE,
+];
 
 /// Replaces the members and the position in their log by `rows`, durably. `bump` is as in [`backup::BboltReader::restore`].
 #[seeded_bug(MemberStoreBug::OldClusterRemains, [ColumnFamily::Members, ColumnFamily::Meta] => [ColumnFamily::Members; 2])]

@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Alarms(BTreeSet<(i32, MemberId)>);
 
-/// Prefix of alarm rows in the meta column family.
-pub(crate) const PREFIX: &[u8] = b"alarm/";
-
 impl Alarms {
+    /// Prefix of alarm rows in the meta column family. Their values are empty.
+    pub const PREFIX: &[u8] = b"alarm/";
+
     /// Returns the alarms of one type, or of all types for `AlarmType::None`.
     pub fn list(&self, alarm: i32) -> Vec<AlarmMember> {
         self.0
@@ -58,25 +58,25 @@ impl Alarms {
     }
 
     /// Returns the row key of an alarm.
-    pub(crate) fn row(alarm: i32, member: MemberId) -> Bytes {
-        let mut key = PREFIX.to_vec();
+    pub fn row(alarm: i32, member: MemberId) -> Bytes {
+        let mut key = Alarms::PREFIX.to_vec();
         key.extend(alarm.to_be_bytes());
         key.extend(member.0.to_be_bytes());
         key.into()
     }
 
+    /// Returns the alarm of a row key, unless the key is invalid.
+    pub fn decode_row(key: &[u8]) -> Option<AlarmMember> {
+        let (alarm, member) = key.strip_prefix(Alarms::PREFIX)?.split_first_chunk()?;
+        Some(AlarmMember {
+            alarm: i32::from_be_bytes(*alarm),
+            member_id: u64::from_be_bytes(member.try_into().ok()?),
+        })
+    }
+
     /// Adds the alarm of a row key. Returns false if the key is invalid.
     pub(crate) fn load(&mut self, key: &[u8]) -> bool {
-        let Some((alarm, member)) = key
-            .strip_prefix(PREFIX)
-            .and_then(|rest| rest.split_first_chunk::<4>())
-        else {
-            return false;
-        };
-        let Ok(member) = <[u8; 8]>::try_from(member) else {
-            return false;
-        };
-        self.activate(i32::from_be_bytes(*alarm), MemberId(u64::from_be_bytes(member)))
+        Alarms::decode_row(key).is_some_and(|row| self.activate(row.alarm, MemberId(row.member_id)))
     }
 }
 

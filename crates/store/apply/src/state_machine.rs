@@ -8,7 +8,7 @@ use crate::error::ApplyError;
 use crate::terms::AppliedTerms;
 use crate::txn::{self, header};
 use crate::write::{ApplyStats, Client, WriteRequest};
-use crate::{Alarms, ConsistentIndex, Error, alarms, quota};
+use crate::{Alarms, ConsistentIndex, Error, quota};
 use arc_swap::ArcSwap;
 use auth::{AuthStore, Principal, Tokens};
 use bytes::Bytes;
@@ -658,7 +658,7 @@ fn load(rows: &dyn Snapshot, options: &Options) -> Result<LoadedState, Error> {
     let auth = AuthStore::load(family(rows, ColumnFamily::Auth, &[])?, options.tokens.clone())?;
     let cluster = load_cluster(rows, options.cluster)?;
     let mut alarms = Alarms::default();
-    for (key, _) in family(rows, ColumnFamily::Meta, alarms::PREFIX)? {
+    for (key, _) in family(rows, ColumnFamily::Meta, Alarms::PREFIX)? {
         if !alarms.load(&key) {
             return Err(Error::Meta("alarm"));
         }

@@ -19,7 +19,7 @@ pub mod password;
 mod password_cache;
 mod permission_order;
 mod permission_tree;
-mod rows;
+pub mod rows;
 mod simple;
 mod snapshot;
 mod status_tokens;

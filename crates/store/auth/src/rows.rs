@@ -28,10 +28,14 @@ pub(crate) enum Stored {
     Role(String, authpb::Role),
 }
 
-const ENABLED: &[u8] = b"enabled";
-const REVISION: &[u8] = b"revision";
-const USER: &[u8] = b"user/";
-const ROLE: &[u8] = b"role/";
+/// Key of the row that says whether authentication is on.
+pub const ENABLED: &[u8] = b"enabled";
+/// Key of the auth revision.
+pub const REVISION: &[u8] = b"revision";
+/// Prefix of the keys of users.
+pub const USER: &[u8] = b"user/";
+/// Prefix of the keys of roles.
+pub const ROLE: &[u8] = b"role/";
 
 pub(crate) fn enabled(enabled: bool) -> Row {
     let value = if enabled { &[1] } else { &[0] };

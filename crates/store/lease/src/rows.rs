@@ -21,10 +21,14 @@ pub fn lease_value(lease: &Lease) -> Bytes {
     message.encode_to_vec().into()
 }
 
+/// Returns the lease of a [`lease_key`], unless the key is invalid.
+pub fn decode_lease_key(key: &[u8]) -> Option<LeaseId> {
+    Some(LeaseId(i64::from_be_bytes(key.try_into().ok()?)))
+}
+
 /// Decodes a row of the lease column family.
 pub fn decode_lease(key: &[u8], value: &[u8]) -> Result<Lease, Error> {
-    let key: [u8; 8] = key.try_into().map_err(|_| Error::CorruptLease { id: 0 })?;
-    let id = i64::from_be_bytes(key);
+    let LeaseId(id) = decode_lease_key(key).ok_or(Error::CorruptLease { id: 0 })?;
     let corrupt = Error::CorruptLease { id };
     let message = leasepb::Lease::decode(value).map_err(|_| corrupt.clone())?;
     if message.id != id || id == 0 || message.ttl < 1 || message.remaining_ttl < 0 {

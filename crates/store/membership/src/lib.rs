@@ -18,7 +18,7 @@ mod member;
 pub mod next_revision;
 mod pending;
 mod replacement;
-mod rows;
+pub mod rows;
 mod strict_reconfig;
 mod urls;
 mod v2_request;

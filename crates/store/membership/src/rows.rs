@@ -6,7 +6,7 @@
 //! `cluster/pending-voter/`, followed by an ID, has a pending voter in the form of a member.
 
 use crate::{Downgrade, Error, Member, Version};
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use model::MemberId;
 use serde::{Deserialize, Serialize};
 
@@ -34,25 +34,59 @@ pub(crate) enum Stored {
     Removed(MemberId),
 }
 
-const MEMBER: u8 = b'm';
-const REMOVED: u8 = b'r';
-pub(crate) const VERSION: &[u8] = b"cluster/version";
-pub(crate) const DOWNGRADE: &[u8] = b"cluster/downgrade";
+/// The two kinds of rows in the members column family.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Kind {
+    /// A member, in etcd's JSON.
+    Member,
+    /// A removed member. The value is empty.
+    Removed,
+}
+
+impl Kind {
+    /// Returns the beginning of the keys of this kind.
+    pub fn prefix(self) -> &'static [u8] {
+        match self {
+            Kind::Member => b"m",
+            Kind::Removed => b"r",
+        }
+    }
+
+    /// Returns the key of a member's row.
+    pub fn key(self, id: MemberId) -> Bytes {
+        [self.prefix(), &id.0.to_be_bytes()].concat().into()
+    }
+
+    /// Returns the member of a key, if it is a valid one of this kind.
+    pub fn decode_key(self, key: &[u8]) -> Option<MemberId> {
+        let id = key.strip_prefix(self.prefix())?.try_into().ok()?;
+        Some(MemberId(u64::from_be_bytes(id)))
+    }
+}
+
+/// Key of the cluster version, which is a text as in etcd.
+pub const VERSION: &[u8] = b"cluster/version";
+/// Key of the downgrade job, in etcd's JSON.
+pub const DOWNGRADE: &[u8] = b"cluster/downgrade";
 /// Prefix of the rows of the members that a site change has named. Earlier versions ignore them.
 const SITE_MEMBER: &[u8] = b"cluster/site-member/";
 /// Prefix of the rows of pending voters. Earlier versions ignore them.
 const PENDING_VOTER: &[u8] = b"cluster/pending-voter/";
 
 pub(crate) fn member(member: &Member) -> Row {
-    row(RowFamily::Members, key(MEMBER, member.id), Some(json(member)))
+    row(
+        RowFamily::Members,
+        Kind::Member.key(member.id),
+        Some(json(member)),
+    )
 }
 
 pub(crate) fn no_member(id: MemberId) -> Row {
-    row(RowFamily::Members, key(MEMBER, id), None)
+    row(RowFamily::Members, Kind::Member.key(id), None)
 }
 
 pub(crate) fn removed(id: MemberId) -> Row {
-    row(RowFamily::Members, key(REMOVED, id), Some(Bytes::new()))
+    row(RowFamily::Members, Kind::Removed.key(id), Some(Bytes::new()))
 }
 
 pub(crate) fn site_member(id: MemberId) -> Row {
@@ -111,20 +145,17 @@ pub(crate) fn downgrade(downgrade: Downgrade) -> Row {
 
 pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<Stored, Error> {
     let corrupt = |what: &str| Error::CorruptRow(format!("{what} under key {key:02x?}"));
-    let (kind, id) = key.split_first().ok_or_else(|| corrupt("empty key"))?;
-    let id = id.try_into().map_err(|_| corrupt("no member id"))?;
-    let id = MemberId(u64::from_be_bytes(id));
-    match *kind {
-        MEMBER => {
-            let member: Member = serde_json::from_slice(value).map_err(|_| corrupt("unreadable member"))?;
-            if member.id != id {
-                return Err(corrupt("another member"));
-            }
-            Ok(Stored::Member(member))
-        }
-        REMOVED => Ok(Stored::Removed(id)),
-        _ => Err(corrupt("unknown row")),
+    if let Some(id) = Kind::Removed.decode_key(key) {
+        return Ok(Stored::Removed(id));
     }
+    let id = Kind::Member
+        .decode_key(key)
+        .ok_or_else(|| corrupt("unknown row"))?;
+    let member: Member = serde_json::from_slice(value).map_err(|_| corrupt("unreadable member"))?;
+    if member.id != id {
+        return Err(corrupt("another member"));
+    }
+    Ok(Stored::Member(member))
 }
 
 pub(crate) fn decode_version(value: &[u8]) -> Result<Version, Error> {
@@ -168,13 +199,6 @@ pub(crate) fn json<T: Serialize>(value: &T) -> Bytes {
         }
     }
     json.into()
-}
-
-fn key(kind: u8, id: MemberId) -> Bytes {
-    let mut key = BytesMut::with_capacity(9);
-    key.put_u8(kind);
-    key.put_u64(id.0);
-    key.freeze()
 }
 
 fn row(family: RowFamily, key: Bytes, value: Option<Bytes>) -> Row {

@@ -107,7 +107,7 @@ pub use compaction::step::{FinishedCompaction, Progress};
 pub use counts::usage::{Usage, UsageChanges};
 pub use error::{Error, Result};
 pub use format::kv::Kv;
-pub use format::meta::FORMAT;
+pub use format::meta::{FORMAT, META_PREFIX};
 pub use format::sizes::Sizes;
 pub use format::version_key::row_key_bytes;
 pub use history::events::{ChangesLimit, EventReader, StoredEvent};

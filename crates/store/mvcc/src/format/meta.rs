@@ -19,6 +19,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use model::{Revision, RevisionKey};
 use storage::{Backend, Batch, ColumnFamily, Snapshot};
 
+/// Prefix of all rows that this crate has in the meta family.
+pub const META_PREFIX: &[u8] = b"mvcc/";
 /// Key of [`StoreMeta`] in the meta family.
 pub(crate) const STORE_META_KEY: &[u8] = b"mvcc/head";
 /// Key of [`CompactionProgress`] in the meta family.
