@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use storage::Backend;
 use storage_engines::Engines;
+use support::member_dir;
 
 /// Interval between two attempts to get a lock.
 const RETRY: Duration = Duration::from_millis(50);
@@ -42,22 +43,19 @@ impl Directory {
         if let Some(database) = backup::etcd_database(data_dir).map_err(failed)? {
             return Ok(Directory::Etcd { database });
         }
-        let member = data_dir.join("member");
+        let member = member_dir::path(data_dir);
         let Ok(Some(path)) = data_dir::current_store(data_dir) else {
+            let has_etcd_files = [member_dir::DATABASE, member_dir::ETCD_OBSTACLE]
+                .iter()
+                .any(|name| member.join(name).exists());
+            let missing = member.join(if has_etcd_files {
+                member_dir::STORE
+            } else {
+                member_dir::DATABASE
+            });
             return Err(Failure::error(format!(
                 "stat {}: no such file or directory",
-                member
-                    .join(
-                        if ["snap/db", "snap/.touch"]
-                            .iter()
-                            .any(|name| member.join(name).exists())
-                        {
-                            "store"
-                        } else {
-                            "snap/db"
-                        }
-                    )
-                    .display()
+                missing.display()
             )));
         };
         let engine = Engine::of(&path, engines).map_err(Failure::error)?;
@@ -78,7 +76,9 @@ impl StoreDir {
     }
 
     fn warn_if_behind(&self, store: Arc<dyn Backend>) -> Arc<dyn Backend> {
-        if let Some(entries @ 1..) = data_dir::entries_after_store(&self.member.join("wal"), &*store) {
+        if let Some(entries @ 1..) =
+            data_dir::entries_after_store(&self.member.join(member_dir::WAL), &*store)
+        {
             let message =
                 "the store lacks the last entries of the log; start and stop the member to include them";
             crate::log("warn", message, &[("entries", &entries.to_string())]);

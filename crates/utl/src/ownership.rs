@@ -9,6 +9,7 @@ use rustix::fs::{AtFlags, Dir, FileType, Gid, Mode, OFlags, Uid, chownat, openat
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use support::member_dir;
 
 /// A directory in which a command may create files, and its owner before that.
 pub struct Ownership {
@@ -36,7 +37,7 @@ impl Ownership {
         let Some(data_dir) = data_dir.filter(|_| rustix::process::geteuid().is_root()) else {
             return Vec::new();
         };
-        let paths = [data_dir.join("member")].into_iter().chain(wal_dir.cloned());
+        let paths = [member_dir::path(data_dir)].into_iter().chain(wal_dir.cloned());
         paths.filter_map(|path| Ownership::of(path, data_dir)).collect()
     }
 

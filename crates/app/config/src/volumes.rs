@@ -7,6 +7,7 @@ use rustix::fs::{Access, access};
 use std::collections::{BTreeSet, VecDeque};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use support::member_dir;
 
 /// Entries that are searched on one volume, nearest first.
 const SEARCHED_MAX: usize = 4096;
@@ -25,22 +26,24 @@ enum Content {
 }
 
 /// What a member that has run keeps in its data directory. One that only waited for its cluster leaves other files.
-const MEMBER_PATHS: [&str; 3] = ["member/wal", "member/snap", "member/store"];
+const MEMBER_NAMES: [&str; 3] = [member_dir::WAL, member_dir::SNAP, member_dir::STORE];
 
 /// Returns whether a directory certainly has a member's data.
 pub(crate) fn has_member(dir: &Path) -> bool {
-    MEMBER_PATHS.iter().any(|path| dir.join(path).exists())
+    MEMBER_NAMES
+        .iter()
+        .any(|name| member_dir::join(dir, name).exists())
 }
 
 /// Returns whether a directory has a member's data, or cannot be examined.
 pub(crate) fn may_have_member(dir: &Path) -> bool {
-    MEMBER_PATHS
+    MEMBER_NAMES
         .iter()
-        .any(|path| dir.join(path).try_exists().unwrap_or(true))
+        .any(|name| member_dir::join(dir, name).try_exists().unwrap_or(true))
 }
 
 fn content(dir: &Path) -> Content {
-    match dir.join("member").metadata() {
+    match member_dir::path(dir).metadata() {
         Ok(_) => return Content::Member,
         Err(error) if ![ErrorKind::NotFound, ErrorKind::NotADirectory].contains(&error.kind()) => {
             return Content::Member;

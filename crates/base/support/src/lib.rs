@@ -4,6 +4,7 @@ mod backoff;
 pub mod fs;
 pub mod go_duration;
 pub mod links;
+pub mod member_dir;
 mod random;
 mod seeds;
 mod settings_error;

@@ -12,21 +12,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 use storage::{Backend, Batch, ColumnFamily};
+use support::member_dir;
 
 /// Returns the path of the database if the data directory belongs to etcd, that is, if it has no store of ours. With
 /// one, the database is only a leftover of an earlier import. A store counts even if its link is missing or dangling.
 /// One that was never finished (`store.unfinished`) does not count.
 pub fn etcd_database(data_dir: &Path) -> io::Result<Option<PathBuf>> {
-    let member = data_dir.join("member");
-    let database = member.join("snap/db");
+    let member = member_dir::path(data_dir);
+    let database = member.join(member_dir::DATABASE);
     if !database.is_file() || crate::is_placeholder(&fs::File::open(&database)?)? {
         return Ok(None);
     }
     for entry in fs::read_dir(&member)? {
         let name = entry?.file_name();
         let name = name.to_string_lossy();
-        let number = name.strip_prefix("store.").map(str::parse::<u64>);
-        if name == "store" || matches!(number, Some(Ok(_))) {
+        if member_dir::is_store(&name) {
             return Ok(None);
         }
     }

@@ -12,17 +12,18 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use storage::Backend;
 use storage_engines::Engines;
+use support::member_dir;
 
 pub fn run(flags: &cli::Convert, timeout: Duration, engines: Engines) -> Result<Summary> {
     let (data_dir, engine) = (&flags.member.data_dir, flags.storage_backend);
-    if !data_dir.join("member").is_dir() {
+    if !member_dir::path(data_dir).is_dir() {
         let data_dir = data_dir.display();
         return Err(Failure::error(format!(
             "{data_dir} is not a data directory: it has no directory named member"
         )));
     }
     if let Directory::Quorate(_) = Directory::find(data_dir, engines)? {
-        check_owner(&data_dir.join("member"))?;
+        check_owner(&member_dir::path(data_dir))?;
     }
     let filled = Arc::new(OnceLock::new());
     let open_new: StoreOpener = {

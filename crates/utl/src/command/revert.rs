@@ -11,10 +11,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 use storage_engines::Engines;
+use support::member_dir;
 
 pub fn run(flags: &cli::Revert, timeout: Duration, engines: Engines) -> Result<Summary> {
     if let Directory::Quorate(_) = Directory::find(&flags.data_dir, engines)? {
-        check_owner(&flags.data_dir.join("member"))?;
+        check_owner(&member_dir::path(&flags.data_dir))?;
     }
     let options = Options {
         data_dir: &flags.data_dir,

@@ -13,6 +13,7 @@ use membership::next_revision;
 use model::ClusterId;
 use std::path::PathBuf;
 use std::time::Duration;
+use support::member_dir;
 
 /// What this machine knows about the cluster before the recovery.
 #[derive(Default)]
@@ -31,7 +32,7 @@ pub(super) struct Evidence {
 
 /// Returns the path of the file with the plan that has created the data.
 pub(super) fn plan_file(dirs: &Dirs) -> PathBuf {
-    dirs.member().join("restore-plan")
+    dirs.member().join(member_dir::RESTORE_PLAN)
 }
 
 fn read_plan(dirs: &Dirs) -> Option<Plan> {

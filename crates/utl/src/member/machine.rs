@@ -14,6 +14,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use storage_engines::Engines;
+use support::member_dir;
 
 /// The member on this machine.
 pub(super) struct Machine {
@@ -32,8 +33,8 @@ impl Machine {
     pub(crate) fn load(flags: &cli::Settings, timeout: Duration, engines: Engines) -> Result<Machine> {
         let config = settings::read(flags.config_file.as_deref(), engines)?;
         let data = resolve(&config.data_dir)?;
-        let wal = match config.wal_dir.strip_prefix(config.data_dir.join("member")) {
-            Ok(rest) => data.join("member").join(rest),
+        let wal = match config.wal_dir.strip_prefix(member_dir::path(&config.data_dir)) {
+            Ok(rest) => member_dir::path(&data).join(rest),
             Err(_) => resolve(&config.wal_dir)?,
         };
         Ok(Machine {
@@ -46,7 +47,7 @@ impl Machine {
 
     /// Keeps servers away from `dirs`. Quorate locks `member`, and etcd its database.
     pub(crate) fn lock_out_servers(&self, dirs: &Dirs) -> Result<Vec<File>> {
-        let paths = [dirs.member(), dirs.member().join("snap/db")];
+        let paths = [dirs.member(), dirs.member().join(member_dir::DATABASE)];
         let existing = paths.iter().filter(|path| path.exists());
         existing
             .map(|path| lock(path, NonBlockingLockExclusive, self.timeout))

@@ -18,6 +18,7 @@ use membership::{Cluster, InitialCluster};
 use serde_json::json;
 use std::fs;
 use std::path::Path;
+use support::member_dir;
 
 /// The data that the flags name.
 enum Origin<'a> {
@@ -322,7 +323,7 @@ impl State {
         let own = own.ok_or_else(|| Failure::error("this member is missing in --initial-cluster"))?;
         let (member, staged) = (NewMember { cluster, own }, machine.dirs.staged());
         data_dir::create_for_restore(&staged.data).map_err(Failure::io)?;
-        let store = staged.member().join("store.unfinished");
+        let store = staged.member().join(member_dir::UNFINISHED_STORE);
         let restored = match self {
             State::Snapshot(database) => {
                 let backend = open_watched(machine, &store).map_err(Failure::error)?;
@@ -346,7 +347,7 @@ impl State {
         let plan_file = evidence::plan_file(&staged);
         fs::write(&plan_file, format!("{plan}\n"))
             .and_then(|()| fs::File::open(&plan_file)?.sync_all())
-            .and_then(|()| fs::rename(&store, staged.member().join("store")))
+            .and_then(|()| fs::rename(&store, staged.member().join(member_dir::STORE)))
             .and_then(|()| support::fs::sync_dir(&staged.member()))
             .map_err(at(&staged.data))?;
         Ok(restored)

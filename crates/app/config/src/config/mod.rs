@@ -20,6 +20,7 @@ use derived::urls;
 use gateway::client_limits::{self, Limits};
 use std::path::PathBuf;
 use std::time::Duration;
+use support::member_dir;
 
 pub use engine::Engine;
 
@@ -251,7 +252,7 @@ impl Config {
     pub fn log_dir(&self) -> PathBuf {
         self.wal_dir
             .clone()
-            .unwrap_or_else(|| self.data_dir.join("member/wal"))
+            .unwrap_or_else(|| member_dir::join(&self.data_dir, member_dir::WAL))
     }
 
     /// Parses and checks the settings.

@@ -8,8 +8,6 @@ use std::path::{Path, PathBuf};
 
 /// The data directory.
 pub(super) const DATA: &str = "data";
-/// The member's files. Beside them, the data directory can have data that an operator has set aside.
-const MEMBER: &str = "data/member";
 /// A data directory that is being prepared, or a member's files that are being deleted.
 pub(super) const SCRATCH: &str = "data.new";
 /// The snapshot to found the cluster from.
@@ -48,7 +46,7 @@ impl Volume {
     /// Returns whether the member has a log or a store, which are directories. A server that is running while its data is
     /// deleted, or that starts without any, can leave plain files behind.
     pub(super) fn has_data(&self) -> Result<bool, String> {
-        self.with(MEMBER, |path| {
+        self.with(&member_in(DATA), |path| {
             let entries = match fs::read_dir(path) {
                 Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => return Ok(false),
                 entries => entries?,
@@ -122,18 +120,23 @@ impl Volume {
             DirBuilder::new().recursive(true).mode(0o700).create(path)?;
             self.sync(path)
         })?;
-        self.rename(&format!("{SCRATCH}/member"), MEMBER)?;
+        self.rename(&member_in(SCRATCH), &member_in(DATA))?;
         self.remove(SCRATCH)
     }
 
     /// Deletes the member, but neither the snapshot nor data that was set aside. A crash leaves it either whole or gone.
     pub(super) fn forget_member(&self) -> Result<(), String> {
         self.remove(SCRATCH)?;
-        self.rename(MEMBER, SCRATCH)?;
+        self.rename(&member_in(DATA), SCRATCH)?;
         [SCRATCH, FIRST_FLAGS, LEARNER, PROMOTING]
             .iter()
             .try_for_each(|name| self.remove(name))
     }
+}
+
+/// Returns the directory of the member's files below a data directory of the volume.
+fn member_in(data_dir: &str) -> String {
+    format!("{data_dir}/{}", support::member_dir::NAME)
 }
 
 #[cfg(test)]
@@ -157,7 +160,7 @@ mod tests {
         let volume = Volume(dir.path().into());
         let create = |name| fs::create_dir_all(volume.path(name)).unwrap();
         create("data/set-aside-1/member/wal");
-        create(MEMBER);
+        create(&member_in(DATA));
         volume.write("data/member/history", "").unwrap();
         assert_eq!(volume.has_data(), Ok(false));
         volume.forget_member().unwrap();

@@ -6,6 +6,7 @@ use config::Config;
 use logging::Output;
 use rustix::fs::{Access, access, statvfs};
 use std::path::Path;
+use support::member_dir;
 
 /// Returns whether the data directory has a member.
 pub fn check(config: &Config, report: &mut Report) -> bool {
@@ -21,8 +22,8 @@ pub fn check(config: &Config, report: &mut Report) -> bool {
     let (dir, log_dir) = (&config.data_dir, config.log_dir());
     let dirs = [
         dir.clone(),
-        dir.join("member"),
-        dir.join("member/snap"),
+        member_dir::path(dir),
+        member_dir::join(dir, member_dir::SNAP),
         log_dir.clone(),
     ];
     let is_writable = report
@@ -80,12 +81,13 @@ fn check_file(path: &Path, creates_dirs: bool) -> anyhow::Result<()> {
 /// Describes the data directory. Fails if the start would not find the log, or could not import etcd's database.
 fn check_contents(config: &Config, has_log: bool) -> anyhow::Result<String> {
     let dir = config.data_dir.display();
-    let database = std::fs::metadata(config.data_dir.join("member/snap/db")).ok();
+    let path = member_dir::join(&config.data_dir, member_dir::DATABASE);
+    let database = std::fs::metadata(&path).ok();
     let has_store = startup::data_dir::current_store(&config.data_dir)?.is_some();
     match (database, has_log) {
         (_, true) if has_store => Ok(format!("data directory {dir} has a member of Quorate")),
         (Some(database), true) => {
-            let version = super::etcd_version::check(&config.data_dir.join("member/snap/db"))?;
+            let version = super::etcd_version::check(&path)?;
             let disk =
                 statvfs(&config.data_dir).with_context(|| format!("cannot read the free space of {dir}"))?;
             let megabytes = |bytes: u64| bytes.div_ceil(1_000_000);

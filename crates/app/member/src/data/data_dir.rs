@@ -8,6 +8,7 @@ use startup::Cause;
 use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
+use support::member_dir;
 
 /// Creates missing directories, readable only for their owner, and checks that this process can write to them. Without
 /// the check, the first error would come from a lower layer, without any advice.
@@ -37,8 +38,9 @@ pub fn prepare(config: &Config) -> anyhow::Result<()> {
             }
         }
         // Includes `member`, which belongs to root after a single start as root.
-        for below in ["", "member", "member/wal", "member/snap"] {
-            check_writable(dir.join(below).components().as_path(), flag)?;
+        let inner = [member_dir::WAL, member_dir::SNAP].map(|name| member_dir::join(dir, name));
+        for path in [dir.to_path_buf(), member_dir::path(dir)].iter().chain(&inner) {
+            check_writable(path.components().as_path(), flag)?;
         }
     }
     Ok(())
@@ -91,7 +93,7 @@ fn inaccessible(path: &Path) -> Vec<String> {
 pub fn explain(error: anyhow::Error, config: &Config) -> anyhow::Error {
     let cause = super::repairs::cause(&error);
     if cause == Some(Cause::PermissionDenied) {
-        for dir in [&config.data_dir.join("member")]
+        for dir in [&member_dir::path(&config.data_dir)]
             .into_iter()
             .chain(&config.wal_dir)
             .filter(|dir| dir.exists())

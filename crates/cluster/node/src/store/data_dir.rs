@@ -13,6 +13,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use support::fs::sync_dir;
 use support::links::{link_or_copy, may_be_unsupported, read_pointer};
+use support::member_dir;
 
 /// Paths of the data directory.
 #[derive(Clone, Debug)]
@@ -24,7 +25,7 @@ impl DataDir {
     /// Creates missing directories, and removes what an interrupted snapshot installation left.
     pub fn prepare(path: &Path) -> io::Result<DataDir> {
         let data_dir = DataDir {
-            member: path.join("member"),
+            member: member_dir::path(path),
         };
         if !data_dir.member.exists() {
             create_private(&data_dir.member)?;
@@ -41,7 +42,7 @@ impl DataDir {
                 "{} points to store.{number}, which does not exist; make it a symbolic link to the store.N that holds the \
                  data, or rebuild this member from the others: run `quorateutl member set-aside`, remove the member from \
                  the cluster and add it again, and start it with --initial-cluster-state=existing",
-                data_dir.member.join("store").display()
+                data_dir.member.join(member_dir::STORE).display()
             );
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));
         }
@@ -57,7 +58,7 @@ impl DataDir {
             data_dir.link_store(1)?;
         }
         // The directory may have moved to a file system with links, and earlier versions need one.
-        if let Some(number) = current.filter(|_| data_dir.member.join("store").is_file()) {
+        if let Some(number) = current.filter(|_| data_dir.member.join(member_dir::STORE).is_file()) {
             data_dir.link_store(number)?;
         }
         Ok(data_dir)
@@ -65,12 +66,12 @@ impl DataDir {
 
     /// Returns the directory of the WAL.
     pub fn wal(&self) -> PathBuf {
-        self.member.join("wal")
+        self.member.join(member_dir::WAL)
     }
 
     /// Returns the directory of checkpoints being sent and snapshots being received.
     pub fn snapshots(&self) -> PathBuf {
-        self.member.join("snapshots")
+        self.member.join(member_dir::SNAPSHOTS)
     }
 
     /// Returns the current store with the link resolved: the path stays valid for its readers when another store
@@ -109,7 +110,7 @@ impl DataDir {
 
     /// Converts a directory named `store`, as created by a restore tool or an administrator, to a numbered store.
     fn migrate_unversioned_store(&self) -> io::Result<()> {
-        let unversioned = self.member.join("store");
+        let unversioned = self.member.join(member_dir::STORE);
         let Ok(found) = fs::symlink_metadata(&unversioned) else {
             return Ok(());
         };
@@ -129,14 +130,14 @@ impl DataDir {
     }
 
     fn current(&self) -> io::Result<Option<u64>> {
-        match read_pointer(&self.member.join("store")).map(Option::unwrap_or_default) {
+        match read_pointer(&self.member.join(member_dir::STORE)).map(Option::unwrap_or_default) {
             Ok(target) => match store_number(target.as_os_str()) {
                 Some(number) => Ok(Some(number)),
                 None => {
                     let text = format!(
                         "{} points to {}, which is not the name of a store; make it a symbolic link to the store.N that holds \
                          the data",
-                        self.member.join("store").display(),
+                        self.member.join(member_dir::STORE).display(),
                         target.display()
                     );
                     Err(io::Error::new(io::ErrorKind::InvalidData, text))
@@ -165,16 +166,16 @@ impl DataDir {
     }
 
     fn store_path(&self, number: u64) -> PathBuf {
-        self.member.join(format!("store.{number}"))
+        self.member.join(member_dir::numbered_store(number))
     }
 
     fn link_store(&self, number: u64) -> io::Result<()> {
-        let new = self.member.join("store.link");
+        let new = self.member.join(member_dir::NEW_STORE_LINK);
         match fs::remove_file(&new) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
-        let target = format!("store.{number}");
+        let target = member_dir::numbered_store(number);
         match std::os::unix::fs::symlink(&target, &new) {
             Err(error) if may_be_unsupported(&error) => {
                 fs::write(&new, target)?;
@@ -183,14 +184,14 @@ impl DataDir {
             linked => linked?,
         }
         failpoint::point!("storeBeforeSwitch");
-        fs::rename(&new, self.member.join("store"))?;
+        fs::rename(&new, self.member.join(member_dir::STORE))?;
         failpoint::point!("storeAfterSwitch");
         sync_dir(&self.member)
     }
 }
 
 fn store_number(name: &OsStr) -> Option<u64> {
-    name.to_str()?.strip_prefix("store.")?.parse().ok()
+    member_dir::store_number(name.to_str()?)
 }
 
 /// Creates a directory that only the owner can access, because keys and values are confidential.

@@ -7,9 +7,10 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use support::member_dir;
 
 pub(super) fn path(data_dir: &Path) -> PathBuf {
-    data_dir.join("member/peer-keys")
+    member_dir::join(data_dir, member_dir::PEER_KEYS)
 }
 
 pub(super) fn load(path: &Path) -> Option<Stored> {

@@ -3,6 +3,7 @@
 use super::side_file;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use support::member_dir;
 use timeline::Events;
 
 /// The file in a data directory.
@@ -16,7 +17,7 @@ pub(crate) struct EventsFile {
 impl EventsFile {
     pub(crate) fn new(data_dir: &Path) -> EventsFile {
         EventsFile {
-            path: data_dir.join("member/events"),
+            path: member_dir::join(data_dir, member_dir::EVENTS),
             saved: Vec::new(),
             has_failed: false,
         }

@@ -9,6 +9,7 @@ use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use support::member_dir;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -105,6 +106,6 @@ impl SavedAuthors {
     }
 
     fn path(&self) -> PathBuf {
-        self.monitor.options.data_dir.join("member/authors")
+        member_dir::join(&self.monitor.options.data_dir, member_dir::AUTHORS)
     }
 }

@@ -2,11 +2,12 @@
 //!
 //! The log continues at a lower index after a loss. A flag that is left in the settings would otherwise cover the next one.
 
-use crate::files::{Disk, Layout, Result};
+use crate::files::{Disk, Result};
 use crate::history::{load, store};
 use seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
+use support::member_dir;
 
 seeded_bugs::declare! {
     /// Bugs that the simulator's runs with cut logs must find.
@@ -63,5 +64,5 @@ impl AcceptedLoss {
 }
 
 fn path(data_dir: &Path) -> PathBuf {
-    Layout::new(data_dir, None).member.join("accepted-loss")
+    member_dir::join(data_dir, member_dir::ACCEPTED_LOSS)
 }

@@ -12,7 +12,7 @@ use crate::data_dir::store::{Store, remove_stores};
 use crate::data_dir::take_over::{check_identity, check_voters, mark};
 use crate::data_dir::{DataDir, marker};
 use crate::files::error::{At, fail};
-use crate::files::layout::{Layout, SCRATCH};
+use crate::files::layout::Layout;
 use crate::files::{Disk, Result};
 use apply::ConsistentIndex;
 use backup::{BboltReader, Steps};
@@ -22,6 +22,7 @@ use raft_engine::consensus::HardState;
 use seeded_bugs::seeded_bug;
 use std::io;
 use std::path::{Path, PathBuf};
+use support::member_dir;
 use wal::{Entry, Recovered, SnapshotMarker};
 
 /// Advice for a member that was killed while it joined or installed a snapshot.
@@ -209,10 +210,10 @@ fn remove_leftovers(disk: &Disk, layout: &Layout) -> Result<()> {
     marker::remove(disk, layout)?;
     remove_stores(disk, layout)?;
     disk.remove_tree(&layout.unfinished_store())?;
-    for name in SCRATCH {
+    for name in member_dir::SCRATCH {
         disk.remove_tree(&layout.member.join(name))?;
     }
-    disk.remove_file(&layout.member.join("store.link"))?;
+    disk.remove_file(&layout.member.join(member_dir::NEW_STORE_LINK))?;
     disk.remove_file(&layout.imported_database())
 }
 

@@ -20,6 +20,7 @@ use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use support::member_dir;
 use wal::Wal;
 
 seeded_bugs::declare! {
@@ -233,7 +234,7 @@ impl Staging {
     }
 
     fn log(&self) -> PathBuf {
-        self.layout.restoring().join("wal")
+        self.layout.restoring().join(member_dir::WAL)
     }
 
     fn marker(&self, name: &str) -> PathBuf {

@@ -13,6 +13,7 @@ use crate::files::{Disk, Layout, Result};
 use model::MemberId;
 use seeded_bugs::seeded_bug;
 use std::fs::File;
+use support::member_dir;
 use tracing::info;
 
 /// A data directory on which only this process can start. Keep it while the member runs.
@@ -129,7 +130,7 @@ fn check_usable(layout: &Layout, open_store: &StoreOpener) -> Result<()> {
     let (first, last) = (log.contents().marker.index, last_index(log.contents()));
     // The node finishes the installation of a snapshot that its log has recorded.
     let snapshot = raft_engine::snapshot_install_dir(
-        &layout.member.join("snapshots"),
+        &layout.member.join(member_dir::SNAPSHOTS),
         first,
         log.contents().marker.term,
     );

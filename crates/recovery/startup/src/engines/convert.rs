@@ -11,11 +11,12 @@ use crate::data_dir::store::Store;
 use crate::data_dir::take_over::check_identity;
 use crate::data_dir::{DataDir, Disk, Result, StoreOpener};
 use crate::files::error::{At, fail};
-use crate::files::layout::{Layout, store_number};
+use crate::files::layout::Layout;
 use backup::Steps;
 use seeded_bugs::seeded_bug;
 use std::path::{Path, PathBuf};
 use storage::{ColumnFamily, rows};
+use support::member_dir;
 
 /// Space that an engine needs for each row, besides key and value.
 const ROW_OVERHEAD_BYTES: u64 = 16;
@@ -205,19 +206,20 @@ fn copy(
 #[seeded_bug(EngineBug::OldStoreRemovedEarly,
     disk.rename(&link, &layout.store())? => disk.rename_unsynced(&link, &layout.store())?)]
 fn activate(disk: &Disk, layout: &Layout, mut old: PathBuf) -> Result<()> {
-    let name = |number: u64| format!("store.{number}");
-    let number = old.file_name().and_then(|name| store_number(name.to_str()?));
+    let number = old
+        .file_name()
+        .and_then(|name| member_dir::store_number(name.to_str()?));
     // A restore leaves a directory instead of the link. Without either, the store with the highest number counts.
     if number.is_none() {
-        old = layout.member.join(name(1));
+        old = layout.member.join(member_dir::numbered_store(1));
         disk.rename(&layout.store(), &old)?;
     }
-    let next = number.unwrap_or(1).wrapping_add(1);
-    let new = layout.member.join(name(next));
+    let next = member_dir::numbered_store(number.unwrap_or(1).wrapping_add(1));
+    let new = layout.member.join(&next);
     disk.rename(&layout.unfinished_store(), &new)?;
-    let link = layout.member.join("store.link");
+    let link = layout.member.join(member_dir::NEW_STORE_LINK);
     disk.remove_file(&link)?;
-    disk.create_pointer(&name(next), &link)?;
+    disk.create_pointer(&next, &link)?;
     disk.rename(&link, &layout.store())?;
     disk.remove_tree(&old)
 }

@@ -1,15 +1,10 @@
-//! Names in a data directory. Only files with these names are ever removed or replaced.
+//! The paths of one data directory, with the names of [`member_dir`].
 
 use crate::files::Result;
 use crate::files::error::{At, fail};
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
-
-/// Directories below `member` for snapshots in transit. A member empties them when it starts.
-pub(crate) const SCRATCH: [&str; 3] = ["snapshots", "received", "received-etcd"];
-
-/// Directory below `member` of the store that a repair fetches and installs.
-pub(crate) const FETCHED: &str = "store.fetched";
+use support::member_dir;
 
 /// Paths of a data directory.
 #[derive(Clone, Debug)]
@@ -20,9 +15,9 @@ pub(crate) struct Layout {
 
 impl Layout {
     pub fn new(data_dir: &Path, wal_dir: Option<&Path>) -> Layout {
-        let member = data_dir.join("member");
+        let member = member_dir::path(data_dir);
         Layout {
-            wal: wal_dir.map_or_else(|| member.join("wal"), Path::to_owned),
+            wal: wal_dir.map_or_else(|| member.join(member_dir::WAL), Path::to_owned),
             member,
         }
     }
@@ -43,22 +38,22 @@ impl Layout {
 
     /// Returns the directory of etcd's database and `.snap` files.
     pub fn snap(&self) -> PathBuf {
-        self.member.join("snap")
+        self.member.join(member_dir::SNAP)
     }
 
     /// Returns the path of etcd's database, or of the placeholder.
     pub fn database(&self) -> PathBuf {
-        self.member.join("snap/db")
+        self.member.join(member_dir::DATABASE)
     }
 
     /// Returns the path of the directory that keeps etcd from starting without a database.
     pub fn marker(&self) -> PathBuf {
-        self.member.join("snap/.touch")
+        self.member.join(member_dir::ETCD_OBSTACLE)
     }
 
     /// Returns the name under which etcd's database is kept after the import.
     pub fn imported_database(&self) -> PathBuf {
-        self.member.join("snap/db.imported")
+        self.member.join(member_dir::IMPORTED_DATABASE)
     }
 
     /// Returns the path of the database that etcd has received with the snapshot at `index`, until it is installed.
@@ -68,87 +63,87 @@ impl Layout {
 
     /// Returns the path of the store: a directory, or a symbolic link to a numbered store.
     pub fn store(&self) -> PathBuf {
-        self.member.join("store")
+        self.member.join(member_dir::STORE)
     }
 
     /// Returns the path of a store that is being filled.
     pub fn unfinished_store(&self) -> PathBuf {
-        self.member.join("store.unfinished")
+        self.member.join(member_dir::UNFINISHED_STORE)
     }
 
     /// Returns the path of a store that is being removed.
     pub fn discarded_store(&self) -> PathBuf {
-        self.member.join("store.discarded")
+        self.member.join(member_dir::DISCARDED_STORE)
     }
 
     /// Returns the path of a store that waits for the decision to start with it.
     pub fn restored_store(&self) -> PathBuf {
-        self.member.join("store.restored")
+        self.member.join(member_dir::RESTORED_STORE)
     }
 
     /// Returns the directory with the other files of such a restore.
     pub fn restoring(&self) -> PathBuf {
-        self.member.join("restoring")
+        self.member.join(member_dir::RESTORING)
     }
 
     /// Returns the path of the member's founding.
     pub fn founding(&self) -> PathBuf {
-        self.member.join("founding")
+        self.member.join(member_dir::FOUNDING)
     }
 
     /// Returns the path of the member's origin, lineage and last known peers.
     pub fn history(&self) -> PathBuf {
-        self.member.join("history")
+        self.member.join(member_dir::HISTORY)
     }
 
     /// Returns the path of the file that keeps a member from starting after it has yielded to another history.
     pub fn superseded(&self) -> PathBuf {
-        self.member.join("superseded")
+        self.member.join(member_dir::SUPERSEDED)
     }
 
     /// Returns the path of the request for a new password of `root`.
     pub fn root_password(&self) -> PathBuf {
-        self.member.join("root-password")
+        self.member.join(member_dir::ROOT_PASSWORD)
     }
 
     /// Returns the path of the times at which other members were absent.
     pub fn absences(&self) -> PathBuf {
-        self.member.join("absences")
+        self.member.join(member_dir::ABSENCES)
     }
 
     /// Returns the path of the other histories that the member meets.
     pub fn rivals(&self) -> PathBuf {
-        self.member.join("rivals")
+        self.member.join(member_dir::RIVALS)
     }
 
     /// Returns the path of an operator's choice for the member's history.
     pub fn kept(&self) -> PathBuf {
-        self.member.join("kept")
+        self.member.join(member_dir::KEPT)
     }
 
     /// Returns the path of a promotion that has begun.
     pub fn promotion(&self) -> PathBuf {
-        self.member.join("promotion")
+        self.member.join(member_dir::PROMOTION)
     }
 
     /// Returns the path of the request of `quorateutl member force`.
     pub fn force(&self) -> PathBuf {
-        self.member.join("force")
+        self.member.join(member_dir::FORCE)
     }
 
     /// Returns the path of the state for which that request was made.
     pub(crate) fn force_state(&self) -> PathBuf {
-        self.member.join("force-state")
+        self.member.join(member_dir::FORCE_STATE)
     }
 
     /// Returns the path of the peer URLs at which a member without data has met its cluster.
     pub fn peers(&self) -> PathBuf {
-        self.member.join("peers")
+        self.member.join(member_dir::PEERS)
     }
 
     /// Returns the path of the state of the last repair.
     pub fn repair(&self) -> PathBuf {
-        self.member.join("repair")
+        self.member.join(member_dir::REPAIR)
     }
 
     /// Returns the numbered stores, oldest first.
@@ -160,7 +155,7 @@ impl Layout {
         let mut stores = Vec::new();
         for entry in entries {
             let entry = entry.at(&self.member)?;
-            if let Some(number) = entry.file_name().to_str().and_then(store_number) {
+            if let Some(number) = entry.file_name().to_str().and_then(member_dir::store_number) {
                 stores.push((number, entry.path()));
             }
         }
@@ -196,13 +191,16 @@ impl Layout {
         };
         let name = name.to_string_lossy();
         let replaced = [
-            "store",
-            "store.unfinished",
-            "store.discarded",
-            "store.restored",
-            "restoring",
+            member_dir::STORE,
+            member_dir::UNFINISHED_STORE,
+            member_dir::DISCARDED_STORE,
+            member_dir::RESTORED_STORE,
+            member_dir::RESTORING,
         ];
-        if replaced.contains(&&*name) || store_number(&name).is_some() || SCRATCH.contains(&&*name) {
+        if replaced.contains(&&*name)
+            || member_dir::store_number(&name).is_some()
+            || member_dir::SCRATCH.contains(&&*name)
+        {
             fail!(
                 "--wal-dir {} is inside member/{name}, which Quorate replaces; move the log to another directory",
                 self.wal.display()
@@ -215,9 +213,4 @@ impl Layout {
 /// Returns the directory of the store that a member would open in `data_dir`, if there is one.
 pub fn current_store(data_dir: &Path) -> Result<Option<PathBuf>> {
     Layout::new(data_dir, None).current_store()
-}
-
-/// Returns N of the name `store.N`.
-pub(crate) fn store_number(name: &str) -> Option<u64> {
-    name.strip_prefix("store.")?.parse().ok()
 }

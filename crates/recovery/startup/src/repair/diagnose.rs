@@ -9,10 +9,8 @@ use raft_engine::consensus::HardState;
 use seeded_bugs::seeded_bug;
 use std::path::Path;
 use storage::{Pace, Verified};
+use support::member_dir;
 use wal::{Recovered, Wal};
-
-/// Directory in `member` for the verification of a store.
-const SCRATCH: &str = "repair.verify";
 
 /// Reads the log and the whole store in the directory `store`. Returns `None` if a repair would not help: both are
 /// intact, or one is missing, which a wrong mount can cause as well.
@@ -110,9 +108,9 @@ pub(crate) fn read_store(files: &MemberFiles, dir: &Path, verify: bool) -> stora
     let store = (files.open_store)(dir)?;
     if verify {
         files
-            .remove(SCRATCH)
+            .remove(member_dir::VERIFYING)
             .map_err(|error| storage::Error::Engine(error.to_string()))?;
-        if store.verify(&files.path(SCRATCH), Pace::UNLIMITED)? == Verified::Interrupted {
+        if store.verify(&files.path(member_dir::VERIFYING), Pace::UNLIMITED)? == Verified::Interrupted {
             return Err(storage::Error::Engine(
                 "the verification was interrupted".to_owned(),
             ));

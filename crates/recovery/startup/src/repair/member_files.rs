@@ -9,6 +9,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use support::member_dir;
 
 pub use crate::data_dir::StoreOpener;
 
@@ -94,10 +95,10 @@ impl MemberFiles {
 
     /// Points `store` to `target`.
     pub(crate) fn link_store(&self, target: &str) -> Result<()> {
-        const NEW: &str = "store.link";
-        self.disk.remove_file(&self.path(NEW))?;
-        self.disk.create_pointer(target, &self.path(NEW))?;
-        self.rename(NEW, "store")
+        self.disk.remove_file(&self.path(member_dir::NEW_STORE_LINK))?;
+        self.disk
+            .create_pointer(target, &self.path(member_dir::NEW_STORE_LINK))?;
+        self.rename(member_dir::NEW_STORE_LINK, member_dir::STORE)
     }
 
     /// Makes all earlier changes durable, and then the record.

@@ -1,6 +1,5 @@
 //! Carries out the phases of a repair.
 
-use crate::files::layout::{FETCHED, store_number};
 use crate::history::History;
 use crate::repair::decide::{Alignment, align, state_after_loss};
 use crate::repair::diagnose::{read_log, read_store};
@@ -11,6 +10,7 @@ use apply::ConsistentIndex;
 use raft_engine::consensus::HardState;
 use seeded_bugs::seeded_bug;
 use std::path::PathBuf;
+use support::member_dir::{self, FETCHED_STORE, store_number};
 use wal::{Metadata, Recovered, SnapshotMarker, Wal};
 
 /// The store that a repair needs from another member.
@@ -131,7 +131,7 @@ impl Repair {
     /// Gives the repair up if it has changed nothing yet. Returns whether the member may start.
     pub fn cancel(&mut self) -> Result<bool> {
         if self.record.phase == Phase::Fetch {
-            self.files.remove(FETCHED)?;
+            self.files.remove(FETCHED_STORE)?;
             self.enter(Phase::Idle)?;
         }
         Ok(!self.record.is_pending())
@@ -149,20 +149,20 @@ impl Repair {
         Ok(())
     }
 
-    #[seeded_bug(RepairBug::LastCopyDiscarded, self.files.remove(FETCHED)? => {
+    #[seeded_bug(RepairBug::LastCopyDiscarded, self.files.remove(FETCHED_STORE)? => {
         _;
         self.stores()?.iter().try_for_each(|name| self.files.remove(name))?
     })]
     #[seeded_bug(RepairBug::NoNewEntry, self.record.damage.part == Part::Log => false)]
     fn request(&mut self) -> Result<Request> {
-        self.files.remove(FETCHED)?;
+        self.files.remove(FETCHED_STORE)?;
         if self.log_start.is_none() {
             self.log_start = Some(self.intact_log()?.map_or(0, |(log, _)| log.marker.index));
         }
         Ok(Request {
             index_min: self.log_start.unwrap_or(0).max(1),
             needs_new_entry: self.record.damage.part == Part::Log,
-            dir: self.files.path(FETCHED),
+            dir: self.files.path(FETCHED_STORE),
         })
     }
 
@@ -192,7 +192,7 @@ impl Repair {
     }
 
     fn read_fetched(&self, verify: bool) -> Result<ConsistentIndex> {
-        let dir = self.files.path(FETCHED);
+        let dir = self.files.path(FETCHED_STORE);
         // The engine would create an empty store.
         let applied = match dir.is_dir().then(|| read_store(&self.files, &dir, verify)) {
             None => return Err(Error::Unusable("no files were received".to_owned())),
@@ -215,7 +215,8 @@ impl Repair {
             return Ok(());
         };
         let unusable = |error: &dyn std::fmt::Display| Error::Unusable(error.to_string());
-        let store = (self.files.open_store)(&self.files.path(FETCHED)).map_err(|error| unusable(&error))?;
+        let store =
+            (self.files.open_store)(&self.files.path(FETCHED_STORE)).map_err(|error| unusable(&error))?;
         let rows = store.snapshot().map_err(|error| unusable(&error))?;
         let fetched = apply::load_lineage(&*rows).map_err(|error| unusable(&error))?;
         match lineage::compare(&fetched, &own.lineage) {
@@ -241,11 +242,11 @@ impl Repair {
     /// Returns the names of the stores that may be the member's current one. Its next start removes all others.
     fn stores(&self) -> Result<Vec<String>> {
         let mut names = self.files.names()?;
-        match support::links::read_pointer(&self.files.path("store")) {
+        match support::links::read_pointer(&self.files.path(member_dir::STORE)) {
             Ok(Some(target)) => {
                 names.retain(|name| store_number(name).is_some() && target.as_os_str() == name.as_str())
             }
-            Ok(None) | Err(_) => names.retain(|name| store_number(name).is_some() || name == "store"),
+            Ok(None) | Err(_) => names.retain(|name| member_dir::is_store(name)),
         }
         Ok(names)
     }
@@ -297,9 +298,9 @@ impl Repair {
     }
 
     fn activate(&self) -> Result<()> {
-        let name = format!("store.{}", self.record.store);
-        if self.files.path(FETCHED).exists() {
-            self.files.rename(FETCHED, &name)?;
+        let name = member_dir::numbered_store(self.record.store);
+        if self.files.path(FETCHED_STORE).exists() {
+            self.files.rename(FETCHED_STORE, &name)?;
         }
         if !self.files.path(&name).is_dir() {
             return Err(Error::Unusable("the fetched store is gone".to_owned()));

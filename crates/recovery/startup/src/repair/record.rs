@@ -2,12 +2,13 @@
 
 use crate::files::error::REJOIN;
 use crate::files::json;
-use crate::files::layout::{FETCHED, Layout, store_number};
+use crate::files::layout::Layout;
 use crate::repair::error::At;
 use crate::repair::{Damage, Error, Phase, Result};
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
 use std::path::Path;
+use support::member_dir;
 
 /// State of the last repair of a member.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -48,7 +49,7 @@ impl Record {
         };
         // From its first change until the new store is in place, a repair has a fetched store, or no current one.
         let has_store = layout.current_store()?.is_some_and(|store| store.is_dir());
-        if has_store && !layout.member.join(FETCHED).exists() {
+        if has_store && !layout.member.join(member_dir::FETCHED_STORE).exists() {
             tracing::warn!(%error, path = %path.display(), "ignoring a damaged file; check the disk");
             return Ok(None);
         }
@@ -65,17 +66,15 @@ impl Record {
 
     /// Returns the beginning of the names of the files that the repair sets aside.
     pub fn prefix(&self) -> String {
-        format!("{DAMAGED}{}.", self.number)
+        format!("{}{}.", member_dir::DAMAGED_PREFIX, self.number)
     }
 }
 
-const DAMAGED: &str = "damaged.";
-
 /// Returns the number of the repair that has set a file of this name aside.
 pub(crate) fn repair_of(name: &str) -> Option<u64> {
-    let (number, rest) = name.strip_prefix(DAMAGED)?.split_once('.')?;
+    let (number, rest) = name.strip_prefix(member_dir::DAMAGED_PREFIX)?.split_once('.')?;
     let is_segment = rest.strip_suffix(".broken").is_some_and(wal::is_segment_name);
-    let is_ours = rest == "store" || store_number(rest).is_some() || is_segment;
+    let is_ours = member_dir::is_store(rest) || is_segment;
     number.parse().ok().filter(|_| is_ours)
 }
 
@@ -104,9 +103,13 @@ mod tests {
             assert!(found.is_none_or(|found| found == record), "byte {at}");
         }
         fs::write(layout.repair(), "").unwrap();
-        fs::create_dir(layout.member.join(FETCHED)).unwrap();
+        fs::create_dir(layout.member.join(member_dir::FETCHED_STORE)).unwrap();
         assert!(Record::load(dir.path()).is_err());
-        fs::rename(layout.member.join(FETCHED), layout.member.join("store.3")).unwrap();
+        fs::rename(
+            layout.member.join(member_dir::FETCHED_STORE),
+            layout.member.join("store.3"),
+        )
+        .unwrap();
         fs::remove_dir(layout.store()).unwrap();
         std::os::unix::fs::symlink("store.2", layout.store()).unwrap();
         assert!(Record::load(dir.path()).is_err());

@@ -16,9 +16,8 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use support::fs::{sync_dir, sync_parent};
+use support::member_dir::{self, SNAP, STORE, UNFINISHED_STORE, WAL};
 
-const STORE: &str = "store";
-const UNFINISHED_STORE: &str = "store.unfinished";
 const UNFINISHED_LOG_SUFFIX: &str = ".restore-unfinished";
 /// A killed process can hold its lock for a moment longer.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -47,8 +46,8 @@ pub(super) struct Target {
 impl Target {
     /// Fails if a directory has data. Changes nothing.
     pub(super) fn new(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Result<Target> {
-        let member = data_dir.join("member");
-        let wal_dir = wal_dir.unwrap_or_else(|| member.join("wal"));
+        let member = member_dir::path(&data_dir);
+        let wal_dir = wal_dir.unwrap_or_else(|| member.join(WAL));
         let mut name = wal_dir.file_name().unwrap_or_default().to_owned();
         name.push(UNFINISHED_LOG_SUFFIX);
         let target = Target {
@@ -116,7 +115,7 @@ impl Target {
         // A new file system has the first, and `member restore` sets data aside.
         let is_free = has_only(&self.data_dir, |name, path| match name {
             "lost+found" => true,
-            "member" => self.has_only_unfinished(),
+            member_dir::NAME => self.has_only_unfinished(),
             _ => crate::member::aside_number(name).is_some() || path == self.unfinished_log,
         });
         if !is_free {
@@ -145,7 +144,7 @@ impl Target {
             name.starts_with("db") && is_short && fs::read(path).is_ok_and(|found| text.starts_with(&found))
         };
         has_only(&self.member, |name, path| match name {
-            "snap" => has_only(path, is_unused_placeholder),
+            SNAP => has_only(path, is_unused_placeholder),
             UNFINISHED_STORE => true,
             STORE => self.unfinished_log.exists(),
             _ => path == self.unfinished_log,
@@ -154,7 +153,7 @@ impl Target {
 
     /// The store goes first, because only the unfinished log shows that it is unused.
     fn remove_unfinished(&self) -> io::Result<()> {
-        let [store, unfinished, snap] = [STORE, UNFINISHED_STORE, "snap"].map(|name| self.member.join(name));
+        let [store, unfinished, snap] = [STORE, UNFINISHED_STORE, SNAP].map(|name| self.member.join(name));
         for dir in [&store, &unfinished, &self.unfinished_log, &snap] {
             match fs::remove_dir_all(dir) {
                 Err(error) if error.kind() == ErrorKind::NotFound => {}

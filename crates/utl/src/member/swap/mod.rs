@@ -19,6 +19,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use support::fs::{sync_dir, sync_parent};
+use support::member_dir;
 
 const ASIDE_PREFIX: &str = "set-aside-";
 /// Takes the place of `set-aside-N` for data that is not kept.
@@ -69,7 +70,7 @@ pub(crate) fn aside_number(name: &str) -> Option<u32> {
 
 impl Dirs {
     pub(crate) fn member(&self) -> PathBuf {
-        self.data.join("member")
+        member_dir::path(&self.data)
     }
 
     pub(crate) fn separate_wal(&self) -> Option<&Path> {
@@ -103,7 +104,7 @@ impl Dirs {
         let wal = self
             .wal
             .strip_prefix(self.member())
-            .map_or(separate_wal, |rest| data.join("member").join(rest));
+            .map_or(separate_wal, |rest| member_dir::path(&data).join(rest));
         Dirs { data, wal }
     }
 
