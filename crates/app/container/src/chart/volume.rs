@@ -160,7 +160,7 @@ mod tests {
         let volume = Volume(dir.path().into());
         let create = |name| fs::create_dir_all(volume.path(name)).unwrap();
         create("data/set-aside-1/member/wal");
-        create(&member_in(DATA));
+        create("data/member");
         volume.write("data/member/history", "").unwrap();
         assert_eq!(volume.has_data(), Ok(false));
         volume.forget_member().unwrap();

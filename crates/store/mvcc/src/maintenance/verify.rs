@@ -165,8 +165,9 @@ impl<'a> Verify<'a> {
             if logged.map(|fields| fields.key) != Some(&key[..]) {
                 return corrupt(format!("version {}/{} is not in log", at.main, at.sub));
             }
+            rows += 1;
         }
-        Ok(())
+        Ok(rows)
     }
 
     fn newest(&self, key: &[u8]) -> Result<Option<RevisionKey>> {
@@ -174,8 +175,7 @@ impl<'a> Verify<'a> {
         row.as_deref().map(|row| Row::parse(row)?.at()).transpose()
     }
 
-    /// Checks that every row of `current` is the end of its log record, or equals it except for the value. Returns the
-    /// number of rows.
+    /// Checks that every row of `current` is the end of its log record, or equals it except for the value.
     fn current(&self) -> Result<()> {
         let mut cursor = self.snapshot.scan(ColumnFamily::Current, ALL_ROWS)?;
         while let Some((key, row)) = cursor.next()? {
