@@ -353,10 +353,6 @@ pub(super) fn holder(certificate: &Certificate) -> Option<String> {
     name.or_else(|| Some(certificate.subject().strip_prefix("OU=")?.to_owned()))
 }
 
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Returns the hosts for which a certificate is valid.
 pub(super) fn hosts(certificate: &Certificate) -> Vec<String> {
     let addresses = certificate.ip_addresses().iter().map(ToString::to_string);
@@ -400,7 +396,7 @@ fn pair(name: &str, certificate: String, key: &KeyPair) -> Files {
 
 /// Returns random digits that belong to a key, and are no secret.
 fn label(key: &KeyPair) -> String {
-    hex(&Vec::from_iter(key.der_bytes().iter().rev().take(6).copied()))
+    hex::encode(Vec::from_iter(key.der_bytes().iter().rev().take(6).copied()))
 }
 
 fn time(unix_secs: i64) -> OffsetDateTime {

@@ -90,7 +90,7 @@ impl Revocations {
         for serial in &self.serials {
             let known = records.all().find(|known| known.serial() == serial);
             let holder = known.and_then(authority::holder).unwrap_or_default();
-            let line = format!("revoked {} {}", authority::hex(serial), holder.escape_default());
+            let line = format!("revoked {} {}", hex::encode(serial), holder.escape_default());
             header += &format!("{}\n", line.trim_end());
         }
         let begin = format!("{header}-----BEGIN");

@@ -1,6 +1,5 @@
 //! A member's configuration file, which is generated from the description. No I/O.
 
-use super::authority::hex;
 use super::names::Machine;
 use crate::Result;
 use ctl::Failure;
@@ -202,5 +201,5 @@ pub(super) fn is_generated(config: &str) -> bool {
 
 /// Returns what `sha256sum` prints for a file.
 pub(super) fn checksum(text: &str) -> String {
-    hex(&Sha256::digest(text))
+    hex::encode(Sha256::digest(text))
 }

@@ -47,7 +47,7 @@ fn only_a_revocation_replaces_the_certificate_of_a_proxy() {
         "{printed}"
     );
     assert_ne!(read("shop-proxy.pem"), proxy);
-    assert!(read(LIST).contains(&authority::hex(leaked.serial())));
+    assert!(read(LIST).contains(&hex::encode(leaked.serial())));
 }
 
 #[test]
