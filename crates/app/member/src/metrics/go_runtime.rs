@@ -151,4 +151,13 @@ mod tests {
             "{text}"
         );
     }
+
+    /// Fault: kibibytes or pages are reported as bytes.
+    #[test]
+    fn sizes_are_in_bytes() {
+        let block = std::hint::black_box(vec![1u8; 32 << 20]);
+        let process = Process::now();
+        assert!(process.resident.min(process.mapped) >= block.len() as u64);
+        assert!(crate::system_memory::anonymous_bytes() >= Some(block.len()));
+    }
 }
