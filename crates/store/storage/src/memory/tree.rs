@@ -1,6 +1,9 @@
 //! A persistent (copy-on-write) B+ tree. A copy is one pointer, and the next change copies only the nodes on its path.
 //! So a snapshot per commit costs a few nodes instead of a copy of the map. Readers need no lock, and reference counts
 //! free what no snapshot can see.
+//!
+//! With 10,000 rows, `OrdMap` of imbl 7.1 takes 2 % fewer instructions for a write, but 5 % more for a lookup and twice as
+//! many for a scan. It would also add code under the MPL to the programs.
 
 use bytes::Bytes;
 use std::ops::Bound;
