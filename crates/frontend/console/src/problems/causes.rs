@@ -1,5 +1,6 @@
 //! Merges the symptoms of one cause into one problem, so that the cause gets one banner.
 
+use super::kinds::{self, Origin};
 use model::pb::quorate::console::v1::Problem;
 use model::pb::quorate::console::v1::finding::Kind;
 use model::pb::quorate::console::v1::problem::Severity::Critical;
@@ -17,26 +18,10 @@ pub(super) enum Cause {
 
 impl Cause {
     pub(super) fn of(kind: Kind, member: u64) -> Cause {
-        match kind {
-            Kind::StoreFull | Kind::StoreFillsUp => Cause::Cluster(Kind::StoreFull),
-            Kind::SplitBrain
-            | Kind::DivergedPeer
-            | Kind::LeaderChanges
-            | Kind::BrokenLink
-            | Kind::SlowLink
-            | Kind::SlowRequests
-            | Kind::FailedRequests
-            | Kind::ClientsLimited
-            | Kind::QuotaNearLimit
-            | Kind::OpenPeerPort
-            | Kind::ServiceDown
-            | Kind::ClientCertificateExpires
-            | Kind::CertificateExpires => Cause::Cluster(kind),
-            Kind::StalledLog | Kind::SlowLog | Kind::SlowStore | Kind::Lagging => {
-                Cause::Member(member, Kind::Lagging)
-            }
-            // Includes AuthFailures. Each member reports it once, so the names in it never become a line of advice.
-            _ => Cause::Member(member, kind),
+        match kinds::of(kind).origin {
+            Origin::Member => Cause::Member(member, kind),
+            Origin::Cluster => Cause::Cluster(kind),
+            Origin::SameAs(other) => Cause::of(other, member),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Finds problems in the state of a cluster, and says what to do about them.
 
 pub(crate) mod causes;
+mod kinds;
 mod remedies;
 mod reported;
 mod space;
@@ -111,7 +112,7 @@ impl Found {
         let position = self.symptoms.len();
         self.add(
             Some(Cause::of(kind, member)),
-            remedies::severity(kind),
+            kinds::of(kind).severity,
             member,
             description,
             &remedies::advice(kind),

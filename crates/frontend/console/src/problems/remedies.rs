@@ -1,60 +1,16 @@
 //! The remedy for each kind of problem. It is quoted from the runbooks in the manual, so that the two cannot disagree.
 
+use super::kinds;
 use crate::pb::finding::Kind;
-use crate::pb::problem::Severity::{self, Critical, Warning};
 
 const RUNBOOKS: &str = include_str!("../../../../../docs/monitoring.md");
 
-pub(super) fn severity(kind: Kind) -> Severity {
-    match kind {
-        Kind::NoLeader
-        | Kind::StoreFull
-        | Kind::CorruptFiles
-        | Kind::DataDiffers
-        | Kind::SplitBrain
-        | Kind::DivergedPeer
-        | Kind::Settings => Critical,
-        _ => Warning,
-    }
-}
-
 /// Returns the next steps, and a line with the section of the manual.
 pub(super) fn advice(kind: Kind) -> String {
-    let advice = alert(kind).and_then(|alert| from_runbook(RUNBOOKS, alert));
+    let advice = kinds::of(kind)
+        .runbook
+        .and_then(|alert| from_runbook(RUNBOOKS, alert));
     advice.unwrap_or_else(|| "Check its log.\nSee docs/troubleshooting.md".to_owned())
-}
-
-/// Returns the alert whose runbook has the advice for a kind of problem.
-fn alert(kind: Kind) -> Option<&'static str> {
-    Some(match kind {
-        Kind::NoLeader => "etcdNoLeader",
-        Kind::LeaderChanges => "etcdHighNumberOfLeaderChanges",
-        Kind::BrokenLink => "etcdMembersDown",
-        Kind::SlowLink => "etcdMemberCommunicationSlow",
-        Kind::Lagging | Kind::StalledLog => "MemberLags",
-        Kind::SlowLog => "SlowLogSync",
-        Kind::SlowStore => "etcdHighCommitDurations",
-        Kind::SlowRequests => "etcdGRPCRequestsSlow",
-        Kind::FailedRequests => "etcdHighNumberOfFailedGRPCRequests",
-        Kind::ClientsLimited => "ClientsLimited",
-        Kind::AuthFailures => "AuthFailures",
-        Kind::OpenPeerPort => "OpenPeerPort",
-        Kind::QuotaNearLimit => "QuotaNearLimit",
-        Kind::StoreFillsUp => "StoreFillsUp",
-        Kind::StoreFull => "StoreFull",
-        Kind::DiskFillsUp => "DiskFillsUp",
-        Kind::MemoryNearLimit => "MemoryNearLimit",
-        Kind::CertificateExpires => "CertificateExpiresSoon",
-        Kind::ClientCertificateExpires => "ClientCertificateExpiresSoon",
-        Kind::ServiceDown => "ServiceDown",
-        Kind::BackupBehind => "BackupBehind",
-        Kind::CorruptFiles => "CorruptFiles",
-        Kind::DataDiffers => "DataDiffers",
-        Kind::SplitBrain | Kind::DivergedPeer => "SplitBrain",
-        Kind::Settings => "SettingsDoNotFit",
-        Kind::FailingWork => "WorkKeepsFailing",
-        _ => return None,
-    })
 }
 
 /// Returns the paragraph of an alert's runbook that says what to do, on one line. The next line names the section that the

@@ -1,5 +1,6 @@
 //! Turns the findings of each member into problems of the cluster.
 
+use super::kinds::{self, Listing};
 use super::{Cause, Found, name, voters};
 use crate::pb::finding::Kind;
 use crate::pb::problem::Severity::Critical;
@@ -22,25 +23,21 @@ pub(super) fn add(member: &MemberOverview, findings: &[Finding], has_leader: boo
         Kind::ClientsLimited,
     ];
     for finding in findings {
-        match finding.kind() {
-            Kind::NoLeader if has_leader => {
-                found.add_kind(
-                    Kind::NoLeader,
-                    member.id,
-                    format!("{name} has no leader, although other members have one."),
-                );
-            }
-            Kind::NoLeader | Kind::StoreFull | Kind::DataDiffers | Kind::BackupBehind | Kind::BrokenLink => {}
-            Kind::FailedRequests if causes.iter().any(|cause| has(findings, *cause)) => {}
-            Kind::SplitBrain => {}
-            // All members count the same keys.
-            kind @ (Kind::QuotaNearLimit | Kind::ServiceDown) => {
-                found.add_kind(kind, 0, format!("The {}.", finding.detail));
-            }
-            kind => {
-                found.add_kind(kind, member.id, format!("{name} reports: {}.", finding.detail));
-            }
+        let (kind, detail) = (finding.kind(), &finding.detail);
+        if kind == Kind::FailedRequests && causes.iter().any(|cause| has(findings, *cause)) {
+            continue;
         }
+        let (id, description) = match kinds::of(kind).listing {
+            Listing::Named => (member.id, format!("{name} reports: {detail}.")),
+            Listing::Anonymous => (0, format!("The {detail}.")),
+            // The check of the quorum covers only a leader that all members lack.
+            Listing::OwnCheck if kind == Kind::NoLeader && has_leader => (
+                member.id,
+                format!("{name} has no leader, although other members have one."),
+            ),
+            Listing::OwnCheck => continue,
+        };
+        found.add_kind(kind, id, description);
     }
 }
 
