@@ -73,12 +73,22 @@ impl Handle {
         (!members.is_empty()).then(|| Kind::OpenPeerPort.found(detail))
     }
 
-    /// Returns the errors of the status. Installers replace a member that has one, so whatever a replacement would not cure is left out.
+    /// Returns the errors of the status. Installers replace a member that has one, so whatever a replacement would not
+    /// cure must stay out of this list.
     pub(super) fn status_errors(&self) -> Vec<String> {
         let lasting = self.findings().into_iter().filter(|finding| {
-            !matches!(
+            matches!(
                 finding.kind(),
-                Kind::BrokenLink | Kind::Lagging | Kind::StalledLog | Kind::OpenPeerPort
+                Kind::NoLeader
+                    | Kind::StoreFull
+                    | Kind::DataDiffers
+                    | Kind::BackupBehind
+                    | Kind::Settings
+                    | Kind::SplitBrain
+                    | Kind::DivergedPeer
+                    | Kind::FailingWork
+                    | Kind::CorruptFiles
+                    | Kind::Unknown
             )
         });
         lasting.map(|finding| finding.detail).collect()
