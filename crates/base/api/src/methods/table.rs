@@ -44,7 +44,6 @@ macro_rules! methods {
         /// An RPC method.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         #[doc(hidden)]
-        #[non_exhaustive]
         pub enum Rpc { $($($method,)*)* }
 
         impl RpcService {

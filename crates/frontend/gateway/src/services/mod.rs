@@ -244,8 +244,6 @@ impl Services {
             Rpc::HealthWatch => subscription!(self.health, request, watch),
             Rpc::Reflect => self.reflect(0, request),
             Rpc::ReflectAlpha => self.reflect(1, request),
-            // The tests of the table fail for a row that ends up here.
-            _ => Box::pin(async { unary::error_response(tonic::Status::unimplemented("no handler")) }),
         }
     }
 
