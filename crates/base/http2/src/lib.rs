@@ -39,10 +39,31 @@
 //! # Why not hyper and h2
 //!
 //! In those libraries, every call has a task, a channel and several body objects, and its headers are decoded each time.
-//! That costs several times as much as reading a key, and can't be configured away. Here, a header block that is identical
-//! to an earlier one isn't decoded again. Any `:authority` is accepted, as in etcd, because etcdctl 3.4 and etcd's 3.5.0
-//! client send invalid ones. HTTP/1 is rare and needs WebSockets, so it stays with hyper, and calls between members use
-//! tonic.
+//! That can't be configured away. Here, a header block that is identical to an earlier one isn't decoded again. Any
+//! `:authority` is accepted, as in etcd, because etcdctl 3.4 and etcd's 3.5.0 client send invalid ones. HTTP/1 is rare and
+//! needs WebSockets, so it stays with hyper, and calls between members use tonic.
+//!
+//! Compared with hyper, this server saves about a fifth of a member's CPU time for puts and watch events, and a third to a
+//! half for gets. The table shows user plus system time per request or event:
+//!
+//! | load | this server | hyper | saved |
+//! | --- | --- | --- | --- |
+//! | puts, 1 client | 476 µs | 606 µs | 22% |
+//! | puts, 64 clients on 3 connections | 179 µs | 235 µs | 24% |
+//! | puts, 1,000 clients on 100 connections | 103 µs | 122 µs | 16% |
+//! | gets, 1 client | 166 µs | 258 µs | 36% |
+//! | gets, 64 clients on 3 connections | 36 µs | 82 µs | 56% |
+//! | gets, 1,000 clients on 100 connections | 38 µs | 67 µs | 44% |
+//! | events, 100 watch streams on 10 connections | 10.9 µs | 14.0 µs | 22% |
+//!
+//! These are medians of three interleaved rounds of etcd 3.7's `benchmark`, against three members in a release build with
+//! RocksDB, on loopback without TLS. Puts and gets have values of 256 bytes, and gets are linearizable. The single client
+//! calls the leader, and only the leader's time counts. The other rows add up all three members. The machine had two busy
+//! cores, and rounds differed by up to 60%, so compare the columns and don't rely on the absolute times.
+//!
+//! hyper passed each request to the gateway's `Handler`, with windows of 1 MiB per stream and 8 MiB per connection. The
+//! savings include the gateway's direct calls, which need this crate's interface. Without them, gets from many clients save
+//! about a fifth.
 //!
 //! The cost is that we have to defend against HTTP/2 attacks ourselves. `connection/tests/attacks.rs` has a test for each
 //! known attack.

@@ -1,7 +1,11 @@
 //! The connection for a client's own calls.
 //!
-//! tonic's `Channel` passes each call through a queue to another task, and starts a timer that the client already has.
-//! This one hands the call straight to hyper.
+//! It hands each call straight to hyper, which gives back a request that it hasn't sent. So a write that meets a GOAWAY can
+//! safely take a new connection. tonic's `Channel` drops that request, and lets only one waiting call see a failed attempt
+//! to connect.
+//!
+//! Skipping tonic's queue saves little. In a release build, with puts and gets from 1 or 64 tasks over loopback, the client
+//! used up to 16% less CPU time on a runtime with one thread, and no less on one with two (medians of three rounds).
 
 use super::connection::{CONNECTION_WINDOW, Dialer, ping_interval, user_agent};
 use crate::Options;
