@@ -38,9 +38,9 @@ pub use transport::pool::{ChannelPool, PooledChannel};
 pub use watch::Watcher;
 pub use watch::progress::ProgressCheck;
 #[doc(hidden)]
-pub use {bugs::ClientBug, recipes::queue::Holder, watch::continuity::Continuity};
-#[doc(hidden)]
 pub use {clock::Moment, retries::Lane, transport::link::Route, watch::queue::Notice};
+#[doc(hidden)]
+pub use {recipes::queue::Holder, watch::continuity::Continuity};
 
 /// Descriptors of all messages, as a serialized `FileDescriptorSet`.
 pub use api::DESCRIPTORS;

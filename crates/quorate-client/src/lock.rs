@@ -4,12 +4,11 @@ use crate::keys::{bytes, delete, only_if, put, revision};
 use crate::revocation::OwnedLease;
 use crate::{Client, Error, KeyValue, Result, Updates};
 use bytes::Bytes;
-use client::{ClientBug, Holder, Session};
+use client::{Holder, Session};
 use futures::StreamExt;
 use model::Rejection;
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{Compare, TxnRequest};
-use seeded_bugs::seeded_bug;
 use std::fmt;
 use std::future::{poll_fn, ready};
 use std::pin::pin;
@@ -219,7 +218,6 @@ impl LockGuard {
         self.client.ttl() / 10
     }
 
-    #[seeded_bug(ClientBug::UnfencedWrite, raw.txn(..) => raw.txn(TxnRequest { compare: Vec::new(), ..request }))]
     async fn write(&self, request: TxnRequest) -> Result<i64> {
         let response = self
             .client

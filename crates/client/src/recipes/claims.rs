@@ -5,10 +5,9 @@
 //! cleanup can neither overtake its own join nor delete the key of a later call.
 
 use crate::call::lock;
-use crate::{ClientBug, Error, Result};
+use crate::{Error, Result};
 use ::lease::lock::{Entry, Joined};
 use bytes::Bytes;
-use seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::oneshot;
@@ -85,8 +84,6 @@ impl Claims {
         });
     }
 
-    #[seeded_bug(ClientBug::CanceledWaitStays, return true)]
-    #[seeded_bug(ClientBug::CleanupReleasesHolder, return false)]
     fn is_granted(&self, entry: &Entry) -> bool {
         lock(&self.0).get(&entry.key).and_then(|key| key.granted) == Some(entry.created)
     }

@@ -3,13 +3,12 @@
 use super::claims::{Claim, Claims};
 use super::session::Expiry;
 use crate::call::PAUSE;
-use crate::{Client, ClientBug, Error, Lane, Notice, Result, Route, Session, Watcher, kv};
+use crate::{Client, Error, Lane, Notice, Result, Route, Session, Watcher, kv};
 use ::lease::lock::{self, Entry, Joined, Malformed, Queue};
 use bytes::Bytes;
 use model::LeaseId;
 use model::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use model::pb::mvccpb::event::EventType;
-use seeded_bugs::seeded_bug;
 use tokio::sync::watch;
 
 /// The first key of a queue.
@@ -171,7 +170,6 @@ impl Holder {
         Ok(())
     }
 
-    #[seeded_bug(ClientBug::DeposedHolderNotTold, std::future::pending::<()>().await)]
     async fn wait_for_deletion(&self) -> Result<()> {
         let mut revision = self.revision;
         // An error does not mean a loss while the lease is renewed.

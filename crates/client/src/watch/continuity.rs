@@ -6,7 +6,7 @@
 //! nothing: after a snapshot from its leader, etcd shows an old one until the next write.
 
 use crate::error::HISTORY_REPLACED;
-use crate::{ClientBug, Result, kv};
+use crate::{Result, kv};
 use bytes::Bytes;
 use model::Rejection;
 use model::pb::etcdserverpb::{
@@ -14,7 +14,6 @@ use model::pb::etcdserverpb::{
 };
 use model::pb::mvccpb::KeyValue;
 use model::pb::mvccpb::event::EventType;
-use seeded_bugs::seeded_bug;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// What one or more watches have seen of their cluster.
@@ -67,7 +66,6 @@ impl Continuity {
 
     /// Returns the response that ends the watch if it cannot resume with `request`. To programs, it looks like a
     /// compaction, after which they read everything again. Call this once the new stream is open. Errors are transient.
-    #[seeded_bug(ClientBug::ResumesAfterRestore, return Ok(None))]
     pub async fn check<F>(
         &self,
         request: &WatchCreateRequest,

@@ -4,9 +4,8 @@ use super::comparison;
 use crate::keys::Outage;
 use crate::retry::jitter;
 use crate::{Client, Error, Event, Result, Snapshot};
-use client::{ClientBug, Notice};
+use client::Notice;
 use model::KeyRange;
-use seeded_bugs::seeded_bug;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 use support::Backoff;
@@ -54,11 +53,6 @@ impl Follower {
         }
     }
 
-    #[seeded_bug(ClientBug::KeepsDeletedKeys, self.publish(..) => {
-        let mut merged = previous;
-        snapshot.iter().for_each(|kv| merged.apply(Event::Put(kv.clone())));
-        self.publish(merged)
-    })]
     async fn reload(&self) -> Result<()> {
         let (client, previous) = (&self.client, self.snapshot());
         let snapshot = client.read_all(&self.range, &previous, Outage::Outlast).await?;
@@ -130,7 +124,6 @@ impl Follower {
     }
 
     /// Fails unless the watch continues the history that the snapshot is from.
-    #[seeded_bug(ClientBug::CacheSkipsComparison, return Ok(()))]
     async fn compare(&self, snapshot: &Snapshot, revision: i64) -> Result<()> {
         let mut matches = Box::pin(comparison::matches(&self.client, &self.range, snapshot, revision));
         let matches = match timeout(PATIENCE, &mut matches).await {

@@ -7,10 +7,9 @@ use crate::keys::{put, swap};
 use crate::retry::{jitter, pause, random};
 use crate::{Client, Error, KeyValue, Result};
 use bytes::Bytes;
-use client::{ClientBug, KeepAlive, Lapse, Moment, Notice, Route, Watcher};
+use client::{KeepAlive, Lapse, Moment, Notice, Route, Watcher};
 use model::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use model::{KeyRange, Rejection};
-use seeded_bugs::seeded_bug;
 use std::convert::Infallible;
 use std::fmt;
 use std::time::Duration;
@@ -134,7 +133,6 @@ impl Keeper {
     }
 
     /// Corrects the key after each change.
-    #[seeded_bug(ClientBug::FightsOverKey, kv.lease() != Some(self.lease) => false)]
     async fn keep_key(&self) -> Result<Infallible> {
         let (client, mut value) = (&self.client, self.value.subscribe());
         let mut watcher = None;

@@ -78,7 +78,7 @@ async fn canceled_recipes_leave_nothing_behind(store: Store) {
     .await;
 }
 
-pub(crate) async fn calls_that_share_a_session_leave_only_granted_keys(store: Store) {
+async fn calls_that_share_a_session_leave_only_granted_keys(store: Store) {
     let (cluster, client) = store.start().await;
     let session = Session::begin(client.raw(), FOREVER.as_secs() as i64)
         .await

@@ -198,7 +198,7 @@ pub(crate) async fn restore(store: Store, cluster: &mut Cluster) {
     cluster.wait_ready().await;
 }
 
-pub(crate) async fn a_restore_leaves_nobody_waiting(store: Store) {
+async fn a_restore_leaves_nobody_waiting(store: Store) {
     let (mut cluster, client) = store.start().await;
     let mut proxy = cluster.members[0].grpc_proxy(&[]);
     proxy.set_binary(&e2e_tests::server_binary());

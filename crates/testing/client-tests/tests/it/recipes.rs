@@ -91,7 +91,7 @@ async fn waiters_are_served_in_order_behind_the_tool(store: Store) {
     assert_eq!(soon(leaders.next()).await, Some(None));
 }
 
-pub(crate) async fn a_lost_lock_stops_its_work_and_its_writes(store: Store) {
+async fn a_lost_lock_stops_its_work_and_its_writes(store: Store) {
     let (cluster, client) = store.start().await;
     let old = client.lock("job").await.unwrap();
     old.run(old.put("report", "old")).await.unwrap().unwrap();
@@ -115,7 +115,7 @@ pub(crate) async fn a_lost_lock_stops_its_work_and_its_writes(store: Store) {
     new.unlock().await.unwrap();
 }
 
-pub(crate) async fn a_registration_returns_but_does_not_fight(store: Store) {
+async fn a_registration_returns_but_does_not_fight(store: Store) {
     let (cluster, client) = store.start().await;
     let mut operator = cluster.client().await;
     let first = client.register("web", "a").await.unwrap();

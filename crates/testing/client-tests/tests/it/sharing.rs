@@ -66,7 +66,7 @@ async fn handles_outnumber_the_streams_of_a_connection(store: Store) {
     }
 }
 
-pub(crate) async fn a_deposed_leader_knows_in_any_style_of_use(store: Store) {
+async fn a_deposed_leader_knows_in_any_style_of_use(store: Store) {
     let (cluster, client) = store.start().await;
     let guards = ["x/asks", "x/steps", "x/selects"].map(|name| client.lock(name));
     let guards = try_join_all(guards).await.unwrap();
@@ -153,7 +153,7 @@ async fn a_cache_resumes_after_a_restart(store: Store) {
 }
 
 /// Each cache differs from the restored cluster in another way, and that has passed the revision of all of them.
-pub(crate) async fn a_cache_notices_a_restore_that_it_slept_through(store: Store) {
+async fn a_cache_notices_a_restore_that_it_slept_through(store: Store) {
     let (mut cluster, direct) = store.start().await;
     for key in ["deleted/a", "deleted/b", "added/a", "changed/a"] {
         direct.put(key, "saved").await.unwrap();

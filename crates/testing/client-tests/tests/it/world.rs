@@ -1,4 +1,3 @@
-use client::ClientBug;
 use e2e_tests::{Cluster, Setup, binary, etcd_binary};
 use etcd_client::GetOptions;
 use quorate_client::{Client, Snapshot};
@@ -64,12 +63,7 @@ impl Store {
 #[track_caller]
 pub(crate) fn soon<T>(future: impl Future<Output = T>) -> impl Future<Output = T> {
     let caller = std::panic::Location::caller();
-    let seconds = if ClientBug::ALL.iter().any(|bug| bug.is_on()) {
-        6
-    } else {
-        60
-    };
-    let limited = tokio::time::timeout(Duration::from_secs(seconds), Box::pin(future));
+    let limited = tokio::time::timeout(Duration::from_secs(60), Box::pin(future));
     async move { limited.await.unwrap_or_else(|_| panic!("{caller} hangs")) }
 }
 
