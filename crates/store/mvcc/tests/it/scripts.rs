@@ -7,6 +7,7 @@ use model::pb::etcdserverpb::RangeRequest;
 use model::{EventKind, KeyRange, Revision};
 use mvcc::{ChangesLimit, Error, HashKv, Kv, Progress, Read};
 use std::fmt::Write;
+use storage::memory::MemoryBackend;
 
 #[test]
 fn scripts_produce_the_recorded_output() {
@@ -15,7 +16,8 @@ fn scripts_produce_the_recorded_output() {
 
 /// Runs all sections, which are separated by empty lines, on the same store.
 fn run(script: &str) -> String {
-    let mut fixture = Fixture::new();
+    // Without purges, the rows show what each step of a compaction removes.
+    let mut fixture = Fixture::open(MemoryBackend::with_crash_points(10_000));
     let mut batched = false;
     let mut output = String::new();
     for section in script.trim_end().split("\n\n") {
