@@ -8,13 +8,14 @@ use node::Handle;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use support::member_dir;
 use tracing::{info, warn};
 
 /// Interval at which a replica asks again while its store is nearly full, because the quota may have been raised.
 const INTERVAL: Duration = Duration::from_secs(60);
 
 fn path(config: &Config) -> PathBuf {
-    config.data_dir.join("member/inherited-quota")
+    member_dir::join(&config.data_dir, member_dir::INHERITED_QUOTA)
 }
 
 /// Starts the node with the stored quota. Its replay of the log could otherwise raise an alarm.

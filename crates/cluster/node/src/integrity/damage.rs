@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage::Backend;
+use support::member_dir;
 
 impl Shared {
     /// Returns the known damage of the store in use.
@@ -49,9 +50,7 @@ impl Shared {
     /// Returns an unused path in a directory that each start empties.
     pub(super) fn scratch(&self, purpose: &str) -> PathBuf {
         let number = self.integrity.next_scratch.fetch_add(1, Ordering::Relaxed);
-        self.options
-            .data_dir
-            .join(format!("member/snapshots/{purpose}-{number}"))
+        member_dir::join(&self.options.data_dir, member_dir::SNAPSHOTS).join(format!("{purpose}-{number}"))
     }
 }
 

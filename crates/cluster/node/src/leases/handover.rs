@@ -12,6 +12,7 @@ use model::{LeaseId, MemberId};
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
+use support::member_dir;
 
 /// Leases in one request, and under one lock of the successor's lessor.
 const LEASES_PER_REQUEST: usize = 20_000;
@@ -91,7 +92,7 @@ impl Shared {
     }
 
     fn lease_times_path(&self) -> PathBuf {
-        self.options.data_dir.join("member/lease-times")
+        member_dir::join(&self.options.data_dir, member_dir::LEASE_TIMES)
     }
 }
 

@@ -10,9 +10,10 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use support::member_dir;
 
 fn path(data_dir: &Path) -> PathBuf {
-    data_dir.join("member/tokens")
+    member_dir::join(data_dir, member_dir::TOKENS)
 }
 
 /// Removes the file for good. Call before a forced recovery, which can lose revocations without leaving a trace of them.

@@ -251,13 +251,11 @@ impl NodeInner {
 
 /// Returns the length of the longest row key that a request may write.
 fn longest_row_key(request: &Request) -> usize {
-    /// Prefix of user and role names in the store of `auth`.
-    const NAME_PREFIX: usize = "user/".len();
     match request {
         Request::Put(put) => mvcc::row_key_bytes(&put.key),
         Request::Txn(txn) => longest_in_txn(txn),
-        Request::AuthUserAdd(user) => NAME_PREFIX + user.name.len(),
-        Request::AuthRoleAdd(role) => NAME_PREFIX + role.name.len(),
+        Request::AuthUserAdd(user) => auth::rows::USER.len() + user.name.len(),
+        Request::AuthRoleAdd(role) => auth::rows::ROLE.len() + role.name.len(),
         _ => 0,
     }
 }

@@ -15,6 +15,7 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use support::member_dir;
 
 /// Minimum time between two writes, for a retention of a few seconds.
 const SAVE_INTERVAL_MIN: Duration = Duration::from_millis(500);
@@ -31,7 +32,7 @@ pub(super) struct AgesFile {
 impl AgesFile {
     pub(super) fn new(node: Arc<NodeInner>) -> AgesFile {
         AgesFile {
-            path: node.options.data_dir.join("member/history-ages"),
+            path: member_dir::join(&node.options.data_dir, member_dir::HISTORY_AGES),
             node,
             next_save: Duration::ZERO,
             has_failed: false,
