@@ -14,7 +14,6 @@
 //! | `upload` | runs the operations of that machine |
 //! | `destination` | requests to a directory or to cloud storage |
 //! | `reader` | reads objects for a restore |
-//! | `legacy` | released items that no member uses |
 //!
 //! Does not know the meaning of an entry, nor how a snapshot is made.
 //!
@@ -44,13 +43,11 @@ mod catalog;
 mod destination;
 mod error;
 mod format;
-mod legacy;
 mod machine;
 mod member;
 mod options;
 mod reader;
 #[cfg(test)]
-#[allow(deprecated, reason = "it also runs members of older versions")]
 mod sim;
 mod upload;
 
@@ -61,22 +58,17 @@ pub use catalog::expiry::{Expiry, SnapshotEvidence, expired_objects};
 pub use catalog::point::{Point, format_time};
 pub use catalog::restorable::{PruneBug, RestorableRange};
 pub use catalog::usage::{Conflict, Extent, Usage};
-pub use catalog::{Catalog, Object, Plan, PlanError, Target, TimelineObjects};
+pub use catalog::{Catalog, Object, PlanError, Target, TimelineObjects};
 pub use destination::location::Location;
-#[doc(hidden)]
 pub use destination::memory::MemoryDestination;
 pub use destination::{Destination, DestinationOpener};
 pub use error::{Error, Result};
 pub use format::entry::{Entry, decode_entries};
 pub use format::key::Key;
 pub use format::names::{SegmentName, SnapshotName, Timeline};
-#[doc(hidden)]
 pub use format::seal::lacks_key;
 pub use format::seal::{Opener, Sealer};
 pub use format::snapshot::{KvHash, Snapshot, WriteDatabase};
-#[allow(deprecated, reason = "released paths")]
-pub use legacy::{Schedule, Step, Tail};
-#[doc(hidden)]
 pub use member::Notice;
 pub use member::{Member, Role};
 pub use options::Options;

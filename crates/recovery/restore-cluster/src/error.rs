@@ -14,12 +14,6 @@ pub enum Error {
     /// The newest state cannot be restored without a choice or a loss.
     #[error("{0}. Restore the members with `quorateutl restore`")]
     Restore(#[from] restore::Error),
-    /// The members have read different backups.
-    #[error(
-        "the members have restored different states; check that all have the same backup destination and initial \
-         members, and that the old cluster has stopped, and start them again"
-    )]
-    Disagreement,
     /// The restored state cannot be converted.
     #[error("{0}")]
     Database(#[from] backup::Error),

@@ -28,8 +28,6 @@ pub struct LogBuffer {
     link: u32,
     last: u64,
     time_ms: u64,
-    /// Index up to which the destination has the log.
-    covered: u64,
     pub(crate) checksums: Checksums,
     pub(crate) backlog: Backlog,
 }
@@ -38,9 +36,7 @@ pub struct LogBuffer {
 #[derive(Default)]
 struct OpenBlock {
     first: u64,
-    first_time_ms: u64,
     revision: i64,
-    link_before: u32,
     bytes: Vec<u8>,
 }
 
@@ -48,10 +44,8 @@ struct Block {
     first: u64,
     last: u64,
     revision: i64,
-    first_time_ms: u64,
     time_ms: u64,
-    /// Checksums of the log before the first and at the last entry.
-    link_before: u32,
+    /// Checksum of the log at the last entry.
     link: u32,
     bytes: Bytes,
 }
@@ -103,7 +97,6 @@ impl LogBuffer {
             link: 0,
             last: 0,
             time_ms: 0,
-            covered: 0,
             checksums: Checksums::new((bytes_max / BYTES_PER_CHECKSUM).max(CHECKSUMS_MIN)),
             backlog: Backlog::default(),
         }
@@ -121,8 +114,6 @@ impl LogBuffer {
         self.time_ms = self.time_ms.max(time_ms);
         if self.open.bytes.is_empty() {
             self.open.first = index;
-            self.open.first_time_ms = self.time_ms;
-            self.open.link_before = self.link;
         }
         let before = self.open.bytes.len();
         encode(&mut self.open.bytes, index, term, self.time_ms, command);
@@ -157,9 +148,7 @@ impl LogBuffer {
             first: open.first,
             last: self.last,
             revision: open.revision,
-            first_time_ms: open.first_time_ms,
             time_ms: self.time_ms,
-            link_before: open.link_before,
             link: self.link,
             bytes: open.bytes.into(),
         });
@@ -209,58 +198,24 @@ impl LogBuffer {
         Some(segment)
     }
 
-    /// Returns the checksum of the log at `index`, if the buffer has that entry.
-    #[deprecated(note = "only `Schedule` needs it")]
-    pub fn link_at(&mut self, index: u64) -> Option<u32> {
-        if (self.open.first..=self.last).contains(&index) {
-            self.close_block();
-        }
-        let at = self.blocks.partition_point(|block| block.last < index);
-        let block = self.blocks.get(at).filter(|block| block.first <= index)?;
-        if block.last == index {
-            return Some(block.link);
-        }
-        let (mut sum, mut at) = (block.link_before, 0);
-        loop {
-            let entry = decode(&block.bytes, &mut at)?;
-            sum = lineage::checksum(sum, entry.index, entry.term, entry.command.as_deref());
-            if entry.index == index {
-                return Some(sum);
-            }
-        }
-    }
-
     /// Returns the checksum of the log at `index`, if it is known and unique to this history.
     pub(crate) fn checksum(&self, index: u64) -> Option<u32> {
         self.checksums.at(index)
     }
 
-    /// Records that the destination has the log up to `index`, and releases it. Keeps the block with the entry at
+    /// Releases the log up to `index`, which the destination has. Keeps the block with the entry at
     /// `index`, because another member needs its checksum to continue the log.
     pub fn release(&mut self, index: u64) {
-        self.covered = index;
         while self.blocks.front().is_some_and(|block| block.last < index)
             && let Some(block) = self.blocks.pop_front()
         {
             self.bytes -= block.bytes.len();
         }
     }
-
-    /// Returns the time of the oldest entry that is not in the destination, or `None` if it has all.
-    #[deprecated(note = "use `Archive::problem`")]
-    pub fn oldest_pending(&self) -> Option<u64> {
-        if self.last <= self.covered {
-            return None;
-        }
-        let pending = self.blocks.iter().find(|block| block.last > self.covered);
-        Some(pending.map_or(self.open.first_time_ms, |block| block.first_time_ms))
-    }
 }
 
 #[cfg(test)]
 mod tests {
-    #![allow(deprecated, reason = "released functions must keep working")]
-
     use super::*;
     use crate::decode_entries;
 
@@ -295,7 +250,6 @@ mod tests {
             buffer.release(segment.last);
         }
         assert_eq!(next, 501);
-        assert_eq!(buffer.oldest_pending(), None);
     }
 
     /// Fault: an unreachable destination fills the memory of the member, or the gap that it leaves is not noticed.
@@ -322,23 +276,13 @@ mod tests {
     /// Fault: a member cannot continue the log of another, and uploads a needless base snapshot.
     #[test]
     fn checksums_do_not_depend_on_the_start_of_the_buffer() {
-        let (mut one, mut two) = (filled(1..=300, 1 << 20), filled(95..=300, 1 << 20));
+        let (mut one, two) = (filled(1..=300, 1 << 20), filled(95..=300, 1 << 20));
         one.release(90);
         for index in [101, 110, 200, 299, 300] {
-            assert!(one.link_at(index).is_some());
-            assert_eq!(one.link_at(index), two.link_at(index), "{index}");
+            assert!(one.checksum(index).is_some());
+            assert_eq!(one.checksum(index), two.checksum(index), "{index}");
         }
-        assert_eq!(two.link_at(94), None);
-        assert_ne!(one.link_at(110), one.link_at(120), "entries without a command");
-    }
-
-    #[test]
-    fn the_oldest_pending_entry_has_the_age_of_the_backup() {
-        let mut buffer = filled(1..=10, 1 << 20);
-        assert_eq!(buffer.oldest_pending(), Some(100));
-        let last = buffer.read(1, usize::MAX).unwrap().last;
-        buffer.release(last);
-        buffer.append(11, 3, None, 1, 5000);
-        assert_eq!(buffer.oldest_pending(), Some(5000));
+        assert_eq!(two.checksum(94), None);
+        assert_ne!(one.checksum(110), one.checksum(120), "entries without a command");
     }
 }

@@ -1,4 +1,4 @@
-//! Objects in a destination: those that restore a point in time, and those that have expired.
+//! Objects in a destination: their names, and the chains that restore a point in time.
 
 pub(crate) mod expiry;
 pub(crate) mod inventory;
@@ -48,20 +48,6 @@ pub enum Target {
     Revision(i64),
 }
 
-/// Objects that restore a point.
-#[derive(Clone, PartialEq, Debug)]
-pub struct Plan {
-    /// Timeline of the objects.
-    pub timeline: Timeline,
-    /// Snapshot to begin with.
-    pub snapshot: SnapshotName,
-    /// Segments to apply, without gaps. The first and the last can contain more entries than needed.
-    pub segments: Vec<SegmentName>,
-    /// Set if entries are missing after the last segment although later ones exist: the index of the first missing
-    /// entry.
-    pub gap: Option<u64>,
-}
-
 /// The destination does not have the requested point.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum PlanError {
@@ -77,12 +63,6 @@ pub enum PlanError {
          `quorateutl backup list`"
     )]
     SeveralClusters(u64, u64),
-    /// The point is before the oldest snapshot.
-    #[error("the oldest backup is newer than that; `quorateutl backup list` shows what can be restored")]
-    TooOld,
-    /// The revision was not reached.
-    #[error("the newest revision in the backup is {0}")]
-    TooNew(i64),
 }
 
 impl Object {
@@ -140,13 +120,6 @@ impl TimelineObjects {
         let segments = self.segments.iter().map(|segment| segment.time_ms);
         snapshots.chain(segments).max().unwrap_or_default()
     }
-
-    /// Returns the newest revision that can be restored.
-    fn newest_revision(&self) -> i64 {
-        let snapshots = self.snapshots.iter().map(|snapshot| snapshot.revision);
-        let segments = self.segments.iter().map(|segment| segment.revision);
-        snapshots.chain(segments).max().unwrap_or_default()
-    }
 }
 
 impl Catalog {
@@ -170,105 +143,4 @@ impl Catalog {
         }
         catalog
     }
-
-    /// Selects the objects that restore `target`, from one timeline if it is given.
-    #[deprecated(note = "ignores the marks of timelines; use the crate `restore`")]
-    pub fn plan(&self, target: Target, timeline: Option<Timeline>) -> Result<Plan, PlanError> {
-        let usable: Vec<(Timeline, &TimelineObjects)> = self
-            .timelines
-            .iter()
-            .map(|(timeline, objects)| (*timeline, objects))
-            .filter(|(found, objects)| {
-                timeline.is_none_or(|wanted| wanted == *found) && !objects.snapshots.is_empty()
-            })
-            .collect();
-        if usable.is_empty() {
-            return Err(timeline.map_or(PlanError::Empty, PlanError::NoTimeline));
-        }
-        if let Some((one, two)) = overlapping_clusters(&usable) {
-            return Err(PlanError::SeveralClusters(one, two));
-        }
-        // Of several histories with the same revision or time, the newest one is that of the cluster in use.
-        let mut newest_first = usable.iter().rev();
-        let newest =
-            newest_first.find_map(|(timeline, objects)| Some((*timeline, *objects, objects.base(target)?)));
-        let (timeline, objects, snapshot) = newest.ok_or(PlanError::TooOld)?;
-        let (mut segments, reached) = objects.chain(snapshot.index);
-        let mut gap = objects.listed_end().is_some_and(|end| end.index > reached);
-        if let Target::Time(time_ms) = target {
-            gap &= segments.last().map_or(snapshot.time_ms, |last| last.time_ms) < time_ms;
-            truncate(&mut segments, |segment| segment.time_ms > time_ms);
-        }
-        if let Target::Revision(revision) = target {
-            let newest = objects.newest_revision();
-            if newest < revision {
-                return Err(PlanError::TooNew(newest));
-            }
-            gap &= segments.last().map_or(snapshot.revision, |last| last.revision) < revision;
-            // A revision in a name can be too high, but never too low.
-            truncate(&mut segments, |segment| segment.revision > revision);
-        }
-        Ok(Plan {
-            timeline,
-            snapshot,
-            segments,
-            gap: gap.then_some(reached.saturating_add(1)),
-        })
-    }
-
-    /// Returns the objects that are not needed to restore any point since `keep_since_ms`. The newest snapshot of the
-    /// newest timeline and the log after it never expire.
-    #[deprecated(note = "trusts one clock; use `expired_objects`")]
-    pub fn expired(&self, keep_since_ms: u64) -> Vec<Object> {
-        let mut expired = Vec::new();
-        let newest = self
-            .timelines
-            .iter()
-            .rev()
-            .find(|(_, objects)| !objects.snapshots.is_empty());
-        let newest = newest.map(|(timeline, _)| *timeline);
-        for (timeline, objects) in &self.timelines {
-            let is_old =
-                newest.is_some_and(|newest| *timeline < newest) && objects.newest_ms() < keep_since_ms;
-            let base = objects
-                .snapshots
-                .iter()
-                .rev()
-                .find(|snapshot| snapshot.time_ms <= keep_since_ms);
-            let needed_from = match (is_old, base) {
-                (true, _) => u64::MAX,
-                (false, Some(base)) => base.index,
-                (false, None) => continue,
-            };
-            let snapshots = objects.snapshots.iter().filter(|name| name.index < needed_from);
-            let segments = objects.segments.iter().filter(|name| name.last < needed_from);
-            expired.extend(snapshots.map(|name| Object::Snapshot(*timeline, *name)));
-            expired.extend(segments.map(|name| Object::Segment(*timeline, *name)));
-        }
-        expired
-    }
-}
-
-/// Keeps the segments up to the first one that reaches beyond the target.
-fn truncate(segments: &mut Vec<SegmentName>, is_beyond: impl Fn(&SegmentName) -> bool) {
-    if let Some(last) = segments.iter().position(is_beyond) {
-        segments.truncate(last + 1);
-    }
-}
-
-/// Returns two clusters whose objects have overlapping times. A restored cluster begins after the old one has ended.
-fn overlapping_clusters(timelines: &[(Timeline, &TimelineObjects)]) -> Option<(u64, u64)> {
-    let mut open: Option<(u64, u64)> = None;
-    for (timeline, objects) in timelines {
-        if let Some((cluster, end)) = open
-            && cluster != timeline.cluster
-            && timeline.started_ms < end
-        {
-            return Some((cluster, timeline.cluster));
-        }
-        if open.is_none_or(|(_, end)| objects.newest_ms() >= end) {
-            open = Some((timeline.cluster, objects.newest_ms()));
-        }
-    }
-    None
 }

@@ -1,8 +1,7 @@
-//! Unbroken ranges of a timeline, and the objects that no range within the retention needs. Both come from a listing.
+//! Unbroken ranges of a timeline, and the segments that wider ones have replaced. Both come from a listing.
 
-use crate::{Object, Point, SegmentName, SnapshotName, Target, Timeline, TimelineObjects};
+use crate::{Point, SegmentName, SnapshotName, Target, TimelineObjects};
 use seeded_bugs::seeded_bug;
-use std::time::Duration;
 
 seeded_bugs::declare! {
     /// Seeded bugs of ranges and pruning.
@@ -11,8 +10,6 @@ seeded_bugs::declare! {
         RangeIgnoresGap,
         /// A segment is deleted although no other one has all its entries.
         DeletesWithoutReplacement,
-        /// A jump of the clock counts as age.
-        TrustsClock,
     }
 }
 
@@ -132,36 +129,5 @@ impl TimelineObjects {
             }
         });
         segments
-    }
-
-    /// Returns the objects before the newest base snapshot that is at least `retention` old, snapshots first.
-    ///
-    /// Age does not come from the time of day. It is `newest_age`, measured with a monotonic clock, plus the times
-    /// between the snapshots. Each of these counts as at most `snapshot_interval`, which limits the effect of a jump.
-    #[seeded_bug(PruneBug::TrustsClock, between.min(snapshot_interval) => between)]
-    #[deprecated(note = "use `expired_objects`")]
-    pub fn beyond_retention(
-        &self,
-        timeline: Timeline,
-        retention: Duration,
-        snapshot_interval: Duration,
-        newest_age: Duration,
-    ) -> Vec<Object> {
-        let (mut base, mut age) = (self.snapshots.len().saturating_sub(1), newest_age);
-        while age < retention && base > 0 {
-            let (older, newer) = (self.snapshots[base - 1], self.snapshots[base]);
-            let between = Duration::from_millis(newer.time_ms.saturating_sub(older.time_ms));
-            age = age.saturating_add(between.min(snapshot_interval));
-            base -= 1;
-        }
-        let Some(kept) = self.snapshots.get(base).filter(|_| age >= retention) else {
-            return Vec::new();
-        };
-        let snapshots = self.snapshots[..base].iter();
-        let segments = self.segments.iter().filter(|name| name.last < kept.index);
-        snapshots
-            .map(|name| Object::Snapshot(timeline, *name))
-            .chain(segments.map(|name| Object::Segment(timeline, *name)))
-            .collect()
     }
 }

@@ -194,7 +194,7 @@ impl Takeover {
         }
     }
 
-    /// Steps down if a listing has new objects of another uploader. A member of an older version makes no claims.
+    /// Steps down if a listing has new objects of another uploader. Its claim may have been deleted.
     pub fn detect_other_uploader(&mut self, facts: &Facts, history: &History, rows: &[Listed]) {
         let (Some(tenure), Some(position)) = (self.tenure, history.position()) else {
             return;

@@ -28,7 +28,7 @@ pub struct Checks {
     pub was_locked: bool,
     /// A stopping member has reported that the destination lacks its last writes.
     pub has_warned_at_stop: bool,
-    /// Timelines whose claims were deleted from outside, or to which an old member has uploaded.
+    /// Timelines whose claims were deleted from outside.
     pub unclaimed: BTreeSet<Timeline>,
     /// Merged segments of running members that are not stored yet.
     pub failed_merges: BTreeSet<(Who, Item)>,
@@ -218,11 +218,7 @@ impl World {
     fn check_report(&self, who: Who) -> Checked {
         let (cluster, checks) = (&self.clusters[who.0], &self.checks);
         let member = &cluster.members[who.1];
-        let Some(process) = member
-            .process
-            .as_ref()
-            .filter(|_| !member.lacks_backup && !member.is_old)
-        else {
+        let Some(process) = member.process.as_ref().filter(|_| !member.lacks_backup) else {
             return Ok(());
         };
         let health = process.state.health.lock().clone();

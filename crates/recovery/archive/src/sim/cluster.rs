@@ -3,7 +3,7 @@
 use super::store::time_ms;
 use crate::applied::state::State;
 use crate::machine::{Machine, View};
-use crate::{Options, Role, Schedule};
+use crate::{Options, Role};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,8 +42,6 @@ pub struct Member {
     pub isolated: Duration,
     /// It has no destination, like a member that runs etcd.
     pub lacks_backup: bool,
-    /// It uploads with the schedule of the released versions, and makes no claims.
-    pub is_old: bool,
     /// Time of its next start, while it is down.
     pub restart: Duration,
     pub process: Option<Process>,
@@ -54,7 +52,6 @@ pub struct Process {
     pub state: Arc<State>,
     /// `None` if the task has died.
     pub machine: Option<Machine>,
-    pub old: Option<Schedule>,
     /// Last index and time of each applied batch.
     pub batches: Vec<(u64, Duration)>,
     pub is_stopping: bool,
@@ -125,10 +122,7 @@ impl Cluster {
         member.process = Some(Process {
             started: now,
             state,
-            machine: (!member.lacks_backup && !member.is_old).then_some(machine),
-            old: member
-                .is_old
-                .then(|| Schedule::new(member.id, self.options.snapshot_interval)),
+            machine: (!member.lacks_backup).then_some(machine),
             batches: Vec::new(),
             is_stopping: false,
             key: self.key,

@@ -134,7 +134,6 @@ pub fn simulate(seed: u64) -> Checked<Duration> {
     for member in members.iter_mut() {
         member.offset_ms = random.below(6000) as i64 - 3000;
         member.lacks_backup = mix == 0 && member.id > 1;
-        member.is_old = mix == 1 && member.id > 1 && !has_operator && !faults.contains(&Fault::SecondCluster);
     }
     let mut run = || {
         while world.now < STORM {
@@ -286,13 +285,13 @@ impl World {
         }
     }
 
-    /// Ends all faults, upgrades the old members, and completes a change of the key.
+    /// Ends all faults, and completes a change of the key.
     fn calm_down(&mut self) {
         self.conditions = Conditions::default();
         for who in self.everyone() {
             let key = self.clusters[who.0].key;
             let member = &mut self.clusters[who.0].members[who.1];
-            (member.is_old, member.isolated, member.restart) = (false, self.now, self.now);
+            (member.isolated, member.restart) = (self.now, self.now);
             member.offset_ms %= 10_000;
             if member
                 .process

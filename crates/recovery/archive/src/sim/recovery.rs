@@ -22,15 +22,12 @@ impl World {
             is_complete,
             "rule 4: {target:?} of {timeline} restores {reached:?}, not {index}"
         );
-        let plan = catalog
-            .plan(Target::Latest, None)
-            .map_err(|error| error.to_string())?;
-        for kind in plan
-            .segments
-            .into_iter()
-            .map(Kind::Segment)
-            .chain([Kind::Snapshot(plan.snapshot)])
-        {
+        let objects = &catalog.timelines[&timeline];
+        let base = objects
+            .base(Target::Latest)
+            .ok_or("rule 4: there is no base snapshot")?;
+        let segments = objects.chain(base.index).0.into_iter().map(Kind::Segment);
+        for kind in segments.chain([Kind::Snapshot(base)]) {
             let is_readable = self.store.objects[&kind.of(timeline)].is_readable(self.clusters[cluster].key);
             ensure!(is_readable, "rule 4: the members lack the key of {kind:?}");
         }

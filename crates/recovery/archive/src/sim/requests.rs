@@ -3,9 +3,9 @@
 use super::store::Content;
 use super::world::{Checked, Who, World, seconds};
 use crate::catalog::inventory::Verdict;
+use crate::decode_entries;
 use crate::format::item::{Item, Kind, Listed};
 use crate::machine::{Lane, Operation, Outcome};
-use crate::{SegmentName, SnapshotName, Step, Tail, Timeline, decode_entries};
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -248,84 +248,6 @@ impl World {
                 Outcome::Done
             }
         }))
-    }
-
-    /// Does a turn of a member of a released version. Its requests do not fail.
-    pub fn poll_old(&mut self, who: Who) -> Checked {
-        let view = self.clusters[who.0].view(self.now, who.1);
-        let cluster = &mut self.clusters[who.0];
-        let member = cluster.members[who.1].id;
-        let Some(process) = &mut cluster.members[who.1].process else {
-            return Ok(());
-        };
-        let Some(schedule) = &mut process.old else {
-            return Ok(());
-        };
-        let (now, mut buffer) = (self.now - process.started, process.state.buffer.lock());
-        let newest = self.store.objects.keys().next_back().map(|item| item.timeline);
-        let (item, content) = match schedule.next(now, view.time_ms, view.role, view.leader, &mut buffer) {
-            Step::Wait => return Ok(()),
-            Step::List => {
-                let mut tail = newest.map(Tail::new);
-                for item in self
-                    .store
-                    .objects
-                    .keys()
-                    .filter(|item| Some(item.timeline) == newest)
-                {
-                    match (item.kind, &mut tail) {
-                        (Kind::Segment(name), Some(tail)) => tail.add(&name, member),
-                        (Kind::Snapshot(name), Some(tail)) => tail.snapshot_ms = Some(name.time_ms),
-                        _ => {}
-                    }
-                }
-                schedule.listed(now, view.leader, tail, &mut buffer);
-                return Ok(());
-            }
-            Step::Snapshot(timeline) => {
-                let started_ms = view.time_ms.max(newest.map_or(0, |newest| newest.started_ms + 1));
-                let timeline = timeline.unwrap_or(Timeline {
-                    started_ms,
-                    cluster: cluster.id,
-                    member,
-                });
-                let (index, time_ms) = (view.applied, view.time_ms);
-                let name = SnapshotName {
-                    index,
-                    revision: cluster.log[index as usize].revision,
-                    time_ms,
-                    member,
-                };
-                schedule.snapshot_started(timeline, index, &buffer);
-                schedule.snapshot_uploaded(timeline, &name);
-                (Kind::Snapshot(name).of(timeline), Content::Other)
-            }
-            Step::Log(timeline, segment) => {
-                let crate::Segment {
-                    first,
-                    last,
-                    revision,
-                    time_ms,
-                    link,
-                    parts,
-                } = segment;
-                let name = SegmentName {
-                    first,
-                    last,
-                    revision,
-                    time_ms,
-                    link,
-                    member,
-                };
-                schedule.uploaded(now, timeline, &name);
-                buffer.release(last);
-                let item = Kind::Segment(name).of(timeline);
-                (item, content(item, &parts)?)
-            }
-        };
-        drop(buffer);
-        self.checks.unclaimed.insert(item.timeline);
-        self.put_checked(who, item, content, false)
     }
 }
 

@@ -144,13 +144,12 @@ impl Store {
         catalog
     }
 
-    /// Restores as the tools do. Returns the index that is reached, and the time of the entry that ended the replay.
+    /// Restores the only timeline of a catalog. Returns the index that is reached, and the time of the entry that ended the replay.
     pub fn restore(&self, catalog: &Catalog, target: Target) -> Option<(u64, Option<u64>)> {
-        let plan = catalog.plan(target, None).ok()?;
-        let mut reached = plan.snapshot.index;
-        for name in plan.segments {
-            let Content::Entries(entries) = &self.objects[&Kind::Segment(name).of(plan.timeline)].content
-            else {
+        let (timeline, objects) = catalog.timelines.first_key_value()?;
+        let mut reached = objects.base(target)?.index;
+        for name in objects.chain(reached).0 {
+            let Content::Entries(entries) = &self.objects[&Kind::Segment(name).of(*timeline)].content else {
                 unreachable!("a segment has entries");
             };
             for entry in &entries[(reached + 1 - name.first) as usize..] {

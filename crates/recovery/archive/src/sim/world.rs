@@ -108,7 +108,6 @@ impl World {
         }
         for who in self.everyone() {
             self.poll(who);
-            self.poll_old(who)?;
         }
         // A response lets its member poll again, so that fast requests follow each other within a step.
         for round in 0.. {

@@ -1,31 +1,23 @@
-//! Selection of objects for a restore, and their expiry.
+//! Selection of objects for a restore.
 
-use archive::{Catalog, Object, PlanError, SegmentName, SnapshotName, Target, Timeline};
+use archive::{Catalog, Object, SegmentName, SnapshotName, Target, Timeline};
 use proptest::prelude::*;
 
-const TIMELINE: Timeline = timeline(1, 0);
-
-const fn timeline(cluster: u64, started_ms: u64) -> Timeline {
-    Timeline {
-        cluster,
-        started_ms,
-        member: 9,
-    }
-}
+const TIMELINE: Timeline = Timeline {
+    cluster: 1,
+    started_ms: 0,
+    member: 9,
+};
 
 /// One entry, one revision and one second for each index.
 fn snapshot(index: u64) -> Object {
-    snapshot_of(TIMELINE, index)
-}
-
-fn snapshot_of(timeline: Timeline, index: u64) -> Object {
     let name = SnapshotName {
         index,
         revision: index as i64,
-        time_ms: timeline.started_ms + index * 1000,
+        time_ms: index * 1000,
         member: 9,
     };
-    Object::Snapshot(timeline, name)
+    Object::Snapshot(TIMELINE, name)
 }
 
 fn segment(first: u64, last: u64) -> Object {
@@ -45,13 +37,16 @@ fn catalog(objects: &[Object]) -> Catalog {
     Catalog::new(paths.iter().map(|path| (&path[..], 1)))
 }
 
-/// Index of the snapshot, ranges of the segments, and the gap.
-type Summary = (u64, Vec<(u64, u64)>, Option<u64>);
-
-fn plan(objects: &[Object], target: Target) -> Result<Summary, PlanError> {
-    let plan = catalog(objects).plan(target, None)?;
-    let segments = plan.segments.iter().map(|segment| (segment.first, segment.last));
-    Ok((plan.snapshot.index, segments.collect(), plan.gap))
+/// Returns the index of the base snapshot, and the ranges of the segments that continue it.
+fn plan(objects: &[Object], target: Target) -> Option<(u64, Vec<(u64, u64)>)> {
+    let objects = catalog(objects).timelines.remove(&TIMELINE)?;
+    let base = objects.base(target)?.index;
+    let segments = objects
+        .chain(base)
+        .0
+        .into_iter()
+        .map(|segment| (segment.first, segment.last));
+    Some((base, segments.collect()))
 }
 
 #[test]
@@ -65,62 +60,22 @@ fn the_newest_snapshot_and_the_log_after_it_are_restored() {
         segment(50, 60),
         segment(61, 70),
     ];
-    assert_eq!(
-        plan(&objects, Target::Latest),
-        Ok((50, vec![(50, 60), (61, 70)], None))
-    );
-    let end = (10, vec![(1, 20), (21, 55)], None);
-    assert_eq!(plan(&objects, Target::Time(30_000)), Ok(end.clone()));
-    assert_eq!(plan(&objects, Target::Revision(49)), Ok(end));
-    assert_eq!(
-        plan(&objects, Target::Revision(50)),
-        Ok((50, vec![(50, 60)], None))
-    );
-    assert_eq!(plan(&objects, Target::Time(9_999)), Err(PlanError::TooOld));
-    assert_eq!(plan(&objects, Target::Revision(71)), Err(PlanError::TooNew(70)));
-    assert_eq!(plan(&[segment(1, 5)], Target::Latest), Err(PlanError::Empty));
+    let newest = Some((50, vec![(50, 60), (61, 70)]));
+    assert_eq!(plan(&objects, Target::Latest), newest);
+    assert_eq!(plan(&objects, Target::Revision(50)), newest);
+    let older = Some((10, vec![(1, 20), (21, 55), (50, 60), (61, 70)]));
+    assert_eq!(plan(&objects, Target::Time(30_000)), older);
+    assert_eq!(plan(&objects, Target::Revision(49)), older);
+    assert_eq!(plan(&objects, Target::Time(9_999)), None);
+    assert_eq!(plan(&[segment(1, 5)], Target::Latest), None);
 }
 
 /// Fault: a restore silently skips entries that were never uploaded.
 #[test]
-fn a_gap_in_the_log_is_reported() {
+fn a_chain_ends_at_a_gap_in_the_log() {
     let objects = [snapshot(10), segment(11, 20), segment(31, 40), snapshot(35)];
-    let until_gap = (10, vec![(11, 20)], Some(21));
-    assert_eq!(plan(&objects, Target::Time(25_000)), Ok(until_gap.clone()));
-    assert_eq!(plan(&objects, Target::Revision(25)), Ok(until_gap));
-    assert_eq!(
-        plan(&objects, Target::Revision(15)),
-        Ok((10, vec![(11, 20)], None))
-    );
-    assert_eq!(plan(&objects, Target::Latest), Ok((35, vec![(31, 40)], None)));
-}
-
-#[test]
-fn a_restored_cluster_continues_in_its_own_timeline() {
-    let (second, other) = (timeline(2, 100_000), timeline(3, 30_000));
-    let objects = [snapshot(10), segment(11, 60), snapshot_of(second, 3)];
-    let newest = catalog(&objects).plan(Target::Latest, None).unwrap();
-    assert_eq!(newest.timeline, second);
-    let old = catalog(&objects).plan(Target::Time(60_000), None).unwrap();
-    assert_eq!(old.timeline, TIMELINE);
-
-    let mixed = [&objects[..], &[snapshot_of(other, 3)]].concat();
-    let error = catalog(&mixed).plan(Target::Latest, None).unwrap_err();
-    assert_eq!(error, PlanError::SeveralClusters(1, 3));
-    assert!(catalog(&mixed).plan(Target::Latest, Some(TIMELINE)).is_ok());
-}
-
-#[test]
-fn old_timelines_expire_as_a_whole() {
-    let second = timeline(2, 100_000);
-    let objects = [snapshot(10), segment(11, 60), snapshot_of(second, 3)];
-    assert_eq!(catalog(&objects).expired(50_000), []);
-    assert_eq!(catalog(&objects).expired(70_000), objects[..2]);
-    assert_eq!(
-        catalog(&objects[..2]).expired(70_000),
-        [],
-        "the only backup never expires"
-    );
+    assert_eq!(plan(&objects, Target::Revision(25)), Some((10, vec![(11, 20)])));
+    assert_eq!(plan(&objects, Target::Latest), Some((35, vec![(31, 40)])));
 }
 
 fn objects() -> impl Strategy<Value = Vec<Object>> {
@@ -139,7 +94,7 @@ proptest! {
     #[test]
     fn a_plan_has_no_gaps_and_reaches_as_far_as_possible(objects in objects()) {
         // Not a skip: the property is about the cases that have a plan.
-        let Ok((mut reached, segments, _)) = plan(&objects, Target::Latest) else { return Ok(()) };
+        let Some((mut reached, segments)) = plan(&objects, Target::Latest) else { return Ok(()) };
         for (first, last) in segments {
             prop_assert!(first <= reached + 1 && last > reached);
             reached = last;
@@ -149,20 +104,5 @@ proptest! {
             Object::Snapshot(..) => false,
         };
         prop_assert!(!objects.iter().any(continues));
-    }
-
-    /// Fault: retention removes an object that a restore within the retention period needs.
-    #[test]
-    fn expiry_keeps_every_point_since_the_limit(objects in objects(), since in 1u64..200, target in 0u64..100) {
-        let expired = catalog(&objects).expired(since * 1000);
-        let kept: Vec<Object> = objects.iter().filter(|object| !expired.contains(object)).copied().collect();
-        let targets = [Target::Latest, Target::Time((since + target) * 1000)];
-        for target in targets {
-            let (before, after) = (plan(&objects, target), plan(&kept, target));
-            let end = |plan: &Result<Summary, PlanError>| {
-                plan.as_ref().ok().map(|(index, segments, _)| (*index, segments.last().map(|last| last.1)))
-            };
-            prop_assert_eq!(end(&before), end(&after));
-        }
     }
 }

@@ -1,17 +1,10 @@
 //! Ranges and pruning, compared with a model that looks at each index.
 
-use archive::{Object, PruneBug, SegmentName, SnapshotName, Timeline, TimelineObjects};
+use archive::{PruneBug, SegmentName, SnapshotName, TimelineObjects};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 use std::collections::BTreeSet;
-use std::time::Duration;
-
-const TIMELINE: Timeline = Timeline {
-    started_ms: 1,
-    cluster: 2,
-    member: 3,
-};
 
 /// Returns the indexes whose state can be restored.
 fn model(objects: &TimelineObjects) -> BTreeSet<u64> {
@@ -30,14 +23,14 @@ fn model(objects: &TimelineObjects) -> BTreeSet<u64> {
     found
 }
 
-/// Checks listings with one index per second, a snapshot every ten seconds, and a clock that jumps at some index.
+/// Checks listings with one index per second, and a snapshot every ten seconds.
 fn holds() -> bool {
     let segments = prop::collection::btree_set((1u64..100, 0u64..15), 0..30);
-    let cases = (segments, 1u64..=10, 1u64..120, 1u64..100);
+    let cases = (segments, 1u64..=10);
     let mut runner = TestRunner::deterministic();
     (0..300).all(|_| {
-        let (segments, count, jump, retention) = cases.new_tree(&mut runner).unwrap().current();
-        let time_ms = |index: u64| index * 1000 + if index >= jump { 1 << 30 } else { 0 };
+        let (segments, count) = cases.new_tree(&mut runner).unwrap().current();
+        let time_ms = |index: u64| index * 1000;
         let snapshot = |index| SnapshotName {
             index,
             revision: 1,
@@ -64,23 +57,13 @@ fn holds() -> bool {
             .flat_map(|range| range.base.index..=range.last_index)
             .collect();
         let replaced = objects.replaced_segments();
-        let seconds = Duration::from_secs;
-        let expired = objects.beyond_retention(TIMELINE, seconds(retention), seconds(10), Duration::ZERO);
-        objects
-            .snapshots
-            .retain(|name| !expired.contains(&Object::Snapshot(TIMELINE, *name)));
-        objects
-            .segments
-            .retain(|name| !replaced.contains(name) && !expired.contains(&Object::Segment(TIMELINE, *name)));
-        let since = (count * 10).saturating_sub(retention);
-        reported == before
-            && before.range(since..).eq(model(&objects).range(since..))
-            && objects.snapshots.len() as u64 <= retention.div_ceil(10) + 1
+        objects.segments.retain(|name| !replaced.contains(name));
+        reported == before && model(&objects) == before
     })
 }
 
 #[test]
-fn reported_ranges_are_exact_and_survive_pruning_within_the_retention() {
+fn reported_ranges_are_exact_and_survive_pruning() {
     assert!(holds());
 }
 

@@ -2,8 +2,8 @@
 
 use crate::faulty::{Fault, FaultyStore};
 use archive::{
-    Archive, Destination, Entry, Error, Key, KvHash, Member, MemoryDestination, Object, Options, Reader,
-    Result, Role, Snapshot, Target, Uploader,
+    Archive, Destination, Entry, Error, Key, KvHash, Member, MemoryDestination, Object, Options, PlanError,
+    Reader, Result, Role, Snapshot, Target, Uploader,
 };
 use futures::future::BoxFuture;
 use object_store::path::Path;
@@ -168,17 +168,18 @@ fn destination(store: &FaultyStore) -> Destination {
 }
 
 fn restore(reader: Reader) -> Result<(u64, u64)> {
-    let plan = reader.catalog()?.plan(Target::Latest, None);
-    let plan = plan.map_err(|error| Error::Destination(error.to_string()))?;
+    let catalog = reader.catalog()?;
+    let mut newest_first = catalog.timelines.iter().rev();
+    let found = newest_first
+        .find_map(|(timeline, objects)| Some((*timeline, objects, objects.base(Target::Latest)?)));
+    let (timeline, objects, base) = found.ok_or_else(|| Error::Destination(PlanError::Empty.to_string()))?;
     let mut database = Vec::new();
-    let hash = reader.snapshot(plan.timeline, &plan.snapshot, &mut database)?;
+    let hash = reader.snapshot(timeline, &base, &mut database)?;
     assert_eq!(hash, Some(HASH));
-    assert_eq!(database[..8], plan.snapshot.index.to_le_bytes());
-    let mut reached = plan.snapshot.index;
-    for segment in plan.segments {
-        let entries = reader
-            .entries(plan.timeline, &segment)?
-            .expect("the segment exists");
+    assert_eq!(database[..8], base.index.to_le_bytes());
+    let mut reached = base.index;
+    for segment in objects.chain(base.index).0 {
+        let entries = reader.entries(timeline, &segment)?.expect("the segment exists");
         let start = reached;
         for Entry { index, command, .. } in entries.into_iter().filter(|entry| entry.index > start) {
             assert_eq!(index, reached + 1);
@@ -186,7 +187,7 @@ fn restore(reader: Reader) -> Result<(u64, u64)> {
             reached = index;
         }
     }
-    Ok((plan.snapshot.index, reached))
+    Ok((base.index, reached))
 }
 
 #[tokio::test(start_paused = true)]

@@ -92,7 +92,6 @@ pub(crate) fn path(input: &mut Input<'_>) -> Option<String> {
     Some(format!("{own}/{name}"))
 }
 
-#[allow(deprecated, reason = "other programs still pass listings to them")]
 fn decide(catalog: &Catalog, usage: &Usage) {
     let second = Duration::from_secs(1);
     let targets = [
@@ -103,9 +102,12 @@ fn decide(catalog: &Catalog, usage: &Usage) {
         Target::Revision(i64::MAX),
     ];
     for target in targets {
-        if let Ok(plan) = catalog.plan(target, None) {
-            let mut reached = plan.snapshot.index;
-            for segment in plan.segments {
+        for objects in catalog.timelines.values() {
+            let Some(base) = objects.base(target) else {
+                continue;
+            };
+            let mut reached = base.index;
+            for segment in objects.chain(reached).0 {
                 assert!(segment.first <= reached.saturating_add(1), "a plan has no gap");
                 reached = segment.last;
             }
@@ -118,7 +120,6 @@ fn decide(catalog: &Catalog, usage: &Usage) {
             let _ = restore::shortfall(catalog, timeline, &request, range.end()).map(|it| it.to_string());
         }
     }
-    let _ = catalog.expired(16);
     if let Some(expiry) = archive::expired_objects(catalog, u64::MAX, Duration::ZERO, second, |_, _| {
         SnapshotEvidence::default()
     }) {
@@ -127,7 +128,6 @@ fn decide(catalog: &Catalog, usage: &Usage) {
     let mut extents = Vec::new();
     for (timeline, objects) in &catalog.timelines {
         let _ = (objects.closed_gaps(), objects.restorable_to_end());
-        let _ = objects.beyond_retention(*timeline, second, second, second);
         let replaced = objects.replaced_segments();
         for name in &replaced {
             let mut kept = objects.segments.iter().filter(|other| !replaced.contains(other));
