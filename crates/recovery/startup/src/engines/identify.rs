@@ -1,8 +1,7 @@
 //! Tells from the files of a store which engine has written it.
 //!
 //! An engine that a program has added keeps its files in the subdirectory `engine.NAME` of the store. So a program without
-//! that engine can name it, and cannot mistake its files for those of a built-in one. Earlier releases refuse the
-//! subdirectory as a foreign file.
+//! that engine can name it, and cannot mistake its files for those of a built-in one.
 
 use std::path::{Path, PathBuf};
 
@@ -10,17 +9,16 @@ const PREFIX: &str = "engine.";
 
 /// Returns the name of the built-in engine that has written the store in `dir`, as `--storage-backend` spells it. Needs
 /// none of them in the build.
-pub fn detect(dir: &Path) -> Option<&'static str> {
-    // These engines were released with their files directly in the store. No further one belongs in this list.
+fn built_in_engine(dir: &Path) -> Option<&'static str> {
+    // These engines keep their files directly in the store. No further one belongs in this list.
     let signs = [("CURRENT", "rocksdb"), ("keyspaces", "fjall"), ("rows", "memory")];
     let found = signs.into_iter().find(|(file, _)| dir.join(file).exists());
     found.map(|(_, engine)| engine)
 }
 
-/// Like [`detect`], but also knows the engines that any program has added.
-#[doc(hidden)]
+/// Returns the name of the engine that has written the store in `dir`, even if another program has added that engine.
 pub fn identify(dir: &Path) -> Option<String> {
-    added_engine(dir).or_else(|| detect(dir).map(str::to_owned))
+    added_engine(dir).or_else(|| built_in_engine(dir).map(str::to_owned))
 }
 
 /// Returns the directory for the files of an added engine, in the store or checkpoint `dir`.

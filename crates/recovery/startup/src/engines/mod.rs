@@ -9,7 +9,7 @@ mod identify;
 mod transfer;
 
 pub use convert::Converted;
-pub use identify::{detect, engine_files, identify, is_valid_name, subdirectory};
+pub use identify::{engine_files, identify, is_valid_name, subdirectory};
 pub use transfer::{export, import, name_of};
 
 use storage::{Backend, Batch, ColumnFamily, Error, Result};

@@ -1,7 +1,7 @@
 //! All decisions of a running member about its founding, without I/O.
 
 use crate::founding::agreement::Agreement;
-use crate::founding::{FoundingBug, FoundingId, Record, Relation, Stage, Status, is_outvoted};
+use crate::founding::{FoundingBug, FoundingId, Record, Relation, Stage, Status};
 use seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -49,8 +49,6 @@ pub struct Founder {
     random: u128,
     /// Latest status of each other member, with its time.
     peers: BTreeMap<u64, (Duration, Status)>,
-    /// Members whose peer URLs have last responded for another founding, with the time.
-    refusing: BTreeMap<u64, Duration>,
     /// Foundings that do not accept this new member; `None` for those without an ID.
     refused: BTreeSet<Option<FoundingId>>,
     /// Time of the last change of the promised ballot.
@@ -65,7 +63,6 @@ impl Founder {
             quorum,
             random,
             peers: BTreeMap::new(),
-            refusing: BTreeMap::new(),
             refused: BTreeSet::new(),
             promised_at: Duration::ZERO,
         };
@@ -97,19 +94,9 @@ impl Founder {
     /// Lets time pass, and begins a ballot if one is due.
     pub fn tick(&mut self, now: Duration) {
         self.peers.retain(|_, (at, _)| now < *at + STATUS_LIFETIME);
-        self.refusing.retain(|_, at| now < *at + STATUS_LIFETIME);
         let before = self.own.record.clone();
         self.agree(now, true);
         self.check_invariants(&before);
-    }
-
-    /// Handles the response from a peer URL of `member`.
-    pub fn on_response(&mut self, member: u64, status: Status, now: Duration) {
-        match self.own.is_refused_by(&status) {
-            true => self.refusing.insert(member, now),
-            false => self.refusing.remove(&member),
-        };
-        self.on_status(status, now);
     }
 
     /// Handles the status that another member has sent.
@@ -179,15 +166,6 @@ impl Founder {
     /// Forgets that members with data have called.
     pub(crate) fn forget_calls(&mut self) {
         self.own.has_heard = false;
-    }
-
-    /// Returns the voters of another founding, if they are so many that this member must stop.
-    #[deprecated(note = "`Supervisor` decides whether a member stops")]
-    pub fn outvoted_by(&self) -> Option<Vec<u64>> {
-        let voters = &self.own.record.voters;
-        let mut refusing: Vec<u64> = self.refusing.keys().copied().collect();
-        refusing.retain(|member| voters.contains_key(member));
-        is_outvoted(refusing.len(), voters.len()).then_some(refusing)
     }
 
     /// Returns whether this member is empty, and founds no cluster because there may be one.

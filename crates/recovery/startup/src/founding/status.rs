@@ -67,11 +67,6 @@ impl Status {
         }
     }
 
-    /// Returns whether `other` is a running cluster's member with another history.
-    pub fn is_refused_by(&self, other: &Status) -> bool {
-        other.record.stage != Stage::New && self.relation(other) == Relation::Foreign
-    }
-
     #[seeded_bug(FoundingBug::RevisionNotCompared, return true)]
     fn began_like(&self, other: &Status) -> bool {
         self.record.revision == other.record.revision

@@ -39,6 +39,3 @@ pub use member_files::{Change, MemberFiles, StoreOpener};
 pub use procedure::{Repair, Request};
 pub use record::Record;
 pub use short_log::ShortLog;
-
-/// The released name of [`MemberFiles`].
-pub use member_files::MemberFiles as Site;

@@ -96,8 +96,8 @@ impl Environment for Surroundings {
         self.crashes.disk()
     }
 
-    fn repair_site(&self, data_dir: &Path, log: wal::Disk) -> repair::Site {
-        repair::Site::new(data_dir, self.crashes.log(log), self.open_store())
+    fn repair_site(&self, data_dir: &Path, log: wal::Disk) -> repair::MemberFiles {
+        repair::MemberFiles::new(data_dir, self.crashes.log(log), self.open_store())
             .with_segment_bytes(SEGMENT_BYTES)
     }
 

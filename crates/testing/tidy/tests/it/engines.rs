@@ -9,7 +9,7 @@ const ALLOWED: &[&str] = &[
     "crates/store/storage-fjall",
     "crates/store/storage-rocksdb",
     "crates/testing",
-    // Released items whose results are the built-in engines: the enum `config::Engine`, and `startup::engines::detect`.
+    // Their results are the built-in engines.
     "crates/app/config/src/config/engine.rs",
     "crates/recovery/startup/src/engines/identify.rs",
 ];
