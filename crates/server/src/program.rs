@@ -69,13 +69,11 @@ fn run_command(engines: Engines, watch_memory: fn()) -> ExitCode {
     }
     watch_memory();
     let prepared = container::prepare(&mut config);
-    let run = |()| {
-        run::run_until_exit(config).map_err(|error| (format!("{error:#}"), member::former_wording(&error)))
-    };
-    match prepared.map_err(|error| (error, None)).and_then(run) {
+    let run = |()| run::run_until_exit(config).map_err(|error| format!("{error:#}"));
+    match prepared.and_then(run) {
         Ok(()) => ExitCode::SUCCESS,
-        Err((error, formerly)) => {
-            error!(error, formerly, "the member stopped");
+        Err(error) => {
+            error!(error, "the member stopped");
             command_line::print_to_terminal(&error);
             ExitCode::FAILURE
         }

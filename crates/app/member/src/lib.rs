@@ -7,7 +7,6 @@ mod cluster;
 mod data;
 mod embedded;
 mod environment;
-mod legacy;
 pub mod metrics;
 mod options;
 mod process;
@@ -23,10 +22,6 @@ pub use config::Config;
 #[doc(hidden)]
 pub use data::store::pending_conversion;
 pub use embedded::{Member, configure, configure_with, enable_import_previews};
-#[doc(hidden)]
-pub use legacy::former_wording;
 pub use node::StoreOpener;
 pub use process::{fd_budget, notify, occupancy, signal, system_memory};
 pub use sockets::listen;
-
-pub use gateway::record_log_message;

@@ -81,7 +81,6 @@ mod call;
 mod error;
 mod http;
 mod json;
-mod legacy;
 mod messages;
 mod options;
 mod route;
@@ -103,7 +102,6 @@ pub use json::requests as json_requests;
 #[cfg(feature = "console")]
 #[doc(hidden)]
 pub use key_file::enable_import_previews;
-pub use legacy::record_log_message;
 #[doc(hidden)]
 pub use monitor::lone_member_warning;
 pub use options::{

@@ -361,7 +361,7 @@ impl Supervisor {
 
     fn enter_stage(&self, node: &Arc<dyn Node>, record: &Record, before: Stage) {
         if let Some(id) = record.stage.id() {
-            info!(founding = %id, formerly = "the bootstrap of the cluster has an ID", "the cluster is bootstrapped");
+            info!(founding = %id, "the cluster is bootstrapped");
             node.set_founding(id.0);
         }
         self.stage.0.send_replace(record.stage);

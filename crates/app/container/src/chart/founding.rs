@@ -53,7 +53,7 @@ pub(super) async fn found(pod: &Pod) -> Result<Option<String>, String> {
     if is_on("AUTH") || !restores {
         run_privately(pod, &flags).await?;
     }
-    info!(formerly = "founding a new cluster", "bootstrapping a new cluster");
+    info!("bootstrapping a new cluster");
     pod.volume.install()?;
     // After a rollback, an earlier version passes these flags on as they are.
     pod.volume.assign(&[&[EXISTING.into()], &flags[..]].concat())?;

@@ -221,14 +221,11 @@ fn choose<'a, 'b>(
         .filter(|cluster| Some(rank(cluster)) == best);
     match (meant.next(), meant.next()) {
         (Some(cluster), None) => Ok(cluster),
-        (Some(one), Some(other)) => Err(Box::new(Step::WaitReworded {
-            reason: format!(
-                "the members at {} and {} have diverged, and both could be meant; stop one of them",
-                one.newest().url,
-                other.newest().url
-            ),
-            formerly: "have different histories",
-        })),
+        (Some(one), Some(other)) => Err(Box::new(Step::Wait(format!(
+            "the members at {} and {} have diverged, and both could be meant; stop one of them",
+            one.newest().url,
+            other.newest().url
+        )))),
         (None, _) => Err(Box::new(not_listed(settings, clusters))),
     }
 }

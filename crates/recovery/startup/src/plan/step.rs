@@ -37,8 +37,6 @@ pub(crate) enum Step {
     Listen,
     /// Pause for this reason, and then ask again.
     Wait(String),
-    /// Like `Wait`, and also log the phrase by which the manual of version 0.5 identified the reason.
-    WaitReworded { reason: String, formerly: &'static str },
     /// Start the node.
     Run(Entry),
     /// End with this message.

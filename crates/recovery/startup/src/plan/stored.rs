@@ -115,9 +115,6 @@ fn after_yielding(
     Some(if has_answer {
         Step::Stop(Refusal::HasYielded, text)
     } else {
-        Step::WaitReworded {
-            reason: text,
-            formerly: "this member has yielded to another history",
-        }
+        Step::Wait(text)
     })
 }

@@ -183,7 +183,7 @@ fn only_a_cluster_that_serves_at_its_address_keeps_another_one_from_being_founde
         match decide(&settings, &facts, &[]) {
             Step::Run(Entry::Found(_)) if may_found => {}
             Step::Stop(..) if !may_found && is_listed && token.is_empty() => {}
-            Step::Wait(_) | Step::WaitReworded { .. } if !may_found => {}
+            Step::Wait(_) if !may_found => {}
             step => panic!("{step:?} for {name:?}, {token:?}, {has_leader}, {is_listed}"),
         }
     }

@@ -128,8 +128,7 @@ pub async fn start_keeping_cause(
             Step::Admit(urls) => run.admit(&urls).await,
             Step::AddReplica(replica) => run.add_replica(&replica).await?,
             Step::Listen => run.pause(LISTEN_STEP).await,
-            Step::Wait(reason) => run.wait(reason, None).await,
-            Step::WaitReworded { reason, formerly } => run.wait(reason, Some(formerly)).await,
+            Step::Wait(reason) => run.wait(reason).await,
             Step::Run(entry) => return run.finish(entry, configured.force_new_cluster, force).await,
             Step::Stop(refusal, reason) => {
                 return run.discard_staging().and(Err(Error::Refused(refusal, reason)));
@@ -313,7 +312,7 @@ impl Run<'_> {
                 self.facts.answers.clear();
                 self.facts.admitted = Some(admitted);
             }
-            Err(reason) => self.wait(reason, None).await,
+            Err(reason) => self.wait(reason).await,
         }
     }
 
@@ -332,7 +331,7 @@ impl Run<'_> {
                 self.await_first_call().await?;
                 self.pause(LISTEN_STEP).await;
             }
-            Addition::Retry(reason) => self.wait(reason, None).await,
+            Addition::Retry(reason) => self.wait(reason).await,
             Addition::Refused(reason) => return Err(Error::Failed(reason)),
             Addition::TooManyLearners => {
                 return Err(Error::Refused(
@@ -362,7 +361,7 @@ impl Run<'_> {
             if Instant::now() > deadline {
                 return Err(Error::Failed(reason));
             }
-            self.wait(reason.clone(), None).await;
+            self.wait(reason.clone()).await;
         }
         Ok(())
     }
@@ -378,13 +377,13 @@ impl Run<'_> {
         join_all(probes).await.iter().all(is_own)
     }
 
-    async fn wait(&mut self, reason: String, formerly: Option<&str>) {
+    async fn wait(&mut self, reason: String) {
         let is_known =
             |(logged, at): &(String, Instant)| *logged == reason && at.elapsed() < REMINDER_INTERVAL;
         if !self.waiting.as_ref().is_some_and(is_known) {
             match self.settings.target_voters {
-                Some(_) => info!(reason, formerly, "member replacement: waiting"),
-                None => warn!(reason, formerly, "waiting to start"),
+                Some(_) => info!(reason, "member replacement: waiting"),
+                None => warn!(reason, "waiting to start"),
             }
             self.waiting = Some((reason, Instant::now()));
         }

@@ -57,7 +57,6 @@ fn report(problem: &Problem, before: &Problem, node: &dyn Node) {
     for url in problem.urls.difference(&before.urls) {
         error!(
             url,
-            formerly = "peer has another history of this cluster",
             "diverged: peer has other data than this cluster, or has lost its data; exchanging nothing with it"
         );
     }
@@ -65,7 +64,6 @@ fn report(problem: &Problem, before: &Problem, node: &dyn Node) {
     if problem.is_split_brain && !before.is_split_brain {
         error!(
             urls,
-            formerly = "a diverged one with another history",
             "split brain: this cluster and a diverged one both take writes; compare them with `quorateutl split-brain show`"
         );
     }

@@ -94,8 +94,6 @@ async fn members_yield_to_a_forced_one_until_their_record_is_deleted() {
     for member in &mut cluster.members[1..] {
         member.start();
         member.wait_for_log("this member has shut down in favor of").await;
-        // Scripts for version 0.5 search for this.
-        member.wait_for_log("has yielded to another history").await;
         fs::remove_file(member.data_dir().join("member/superseded")).unwrap();
     }
     put(&cluster, 1, "later").await;

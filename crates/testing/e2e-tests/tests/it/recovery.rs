@@ -208,8 +208,6 @@ async fn a_member_that_was_restored_from_another_snapshot_stops() {
     cluster.start_all();
     assert!(!cluster.members[2].wait(TIMEOUT).await.success());
     assert!(cluster.members[2].log().contains("belongs to another bootstrap"));
-    // Scripts for version 0.5 search for this.
-    assert!(cluster.members[2].log().contains("belongs to another founding"));
     assert!(has(&cluster, 0, "one").await);
 }
 
