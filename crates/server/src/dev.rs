@@ -9,7 +9,7 @@ use storage_engines::Engines;
 use tracing_subscriber::filter::LevelFilter;
 
 /// Runs a member of a temporary cluster in this process, on one of these engines.
-pub struct Members(pub Engines);
+pub(crate) struct Members(pub(crate) Engines);
 
 impl dev_cluster::Host for Members {
     fn run_member(&self, mut flags: Vec<String>, log: &Path, verbose: bool) -> Result<(), String> {

@@ -1,7 +1,7 @@
 //! Command lines and environment variables.
 
-use server::config::Config;
-use server::settings::Settings;
+use config::Config;
+use config::settings::Settings;
 
 /// Parses lines as settings. Lines that begin with `-`, and lines without `=`, are arguments. The others are
 /// environment variables, written `NAME=VALUE` without `ETCD_`.

@@ -1,7 +1,7 @@
 //! Short texts from users and other members: addresses, versions, lists of members, lines of a transaction.
 
+use config::address::Address;
 use ctl::{go, txn};
-use server::address::Address;
 
 /// Parses a text. The first byte selects the parser.
 pub(crate) fn run(data: &[u8]) -> bool {
@@ -24,9 +24,9 @@ pub(crate) fn run(data: &[u8]) -> bool {
         8 => quoted(text),
         9 => duration(text),
         10 => ctl::grammar::parse_int(text).is_ok(),
-        11 => server::feature::Features::parse(text).is_ok(),
-        12 => server::rotation::Rotation::parse(text).is_ok(),
-        13 => server::value::duration(text).is_some() | server::value::boolean(text).is_some(),
+        11 => config::feature::Features::parse(text).is_ok(),
+        12 => logging::rotation::Rotation::parse(text).is_ok(),
+        13 => config::value::duration(text).is_some() | config::value::boolean(text).is_some(),
         14 => go::json_string(text).starts_with('"'),
         _ => protocol(text),
     }
@@ -36,7 +36,7 @@ pub(crate) fn run(data: &[u8]) -> bool {
 fn protocol(text: &str) -> bool {
     let mut lines = text.split('\n');
     let mut line = || lines.next().unwrap_or_default();
-    tls::Protocol::new(line(), line(), &server::value::list(line())).is_ok()
+    tls::Protocol::new(line(), line(), &config::value::list(line())).is_ok()
 }
 
 /// Checks that normalizing a URL again does not change it.

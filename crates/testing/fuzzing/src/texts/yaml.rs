@@ -1,7 +1,7 @@
 //! Configuration files.
 
-use server::config::Config;
-use server::settings::Settings;
+use config::Config;
+use config::settings::Settings;
 
 /// Parses a configuration file.
 pub(crate) fn run(data: &[u8]) -> bool {
