@@ -3,8 +3,6 @@
 
 #![allow(clippy::all, missing_docs)]
 
-#[doc(hidden)]
-pub mod attribution;
 pub mod methods;
 pub mod outcome;
 pub mod status;

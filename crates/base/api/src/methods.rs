@@ -3,16 +3,13 @@
 //! Each method in proto/ has one row in `table.rs`, with its [`Rules`]. Without the row, this crate does not compile.
 //! It does not compile either if a row contradicts itself, such as a stream of keys whose permission is checked once.
 
-mod legacy;
 mod presets;
 mod rules;
 mod table;
 
-pub use legacy::{Method, Service};
 pub use rules::{
     Cache, Effect, Keys, Learners, Memory, Namespace, Permission, Quorum, Quota, Recheck, RequestType, Rules,
 };
-#[doc(hidden)]
 pub use table::{Rpc, RpcService};
 
 /// Streaming type of a method.
