@@ -55,7 +55,7 @@ fn run_in_process(config: Config, process: Occupancy, exits: bool) -> anyhow::Re
 pub(crate) fn run_hosted(config: Config, mut host: Host) -> anyhow::Result<Option<i32>> {
     let (mut pause, mut backoff) = (Duration::ZERO, REPAIR_BACKOFF);
     loop {
-        let mut error = match run_once(&config, &mut host, pause) {
+        let error = match run_once(&config, &mut host, pause) {
             Ok(ended) => return Ok(ended),
             Err(error) if error.downcast_ref() == Some(&startup::Error::Restart) => {
                 info!("{error}");
@@ -66,14 +66,10 @@ pub(crate) fn run_hosted(config: Config, mut host: Host) -> anyhow::Result<Optio
             Err(error) => error,
         };
         let cause = cause(&error);
-        // An embedding program may look into the error, and knows only the public variants.
-        if let Some(failed) = error.downcast_mut::<startup::Error>() {
-            *failed = failed.clone().without_cause();
-        }
         let begun = host.open_store.as_ref().map(|open_store| {
             let known = error.downcast_ref::<Corrupt>().map(|corrupt| corrupt.0.clone());
             let now = node::SystemEnvironment.time_of_day().as_secs();
-            startup::begin_repair_after(&start_settings(&config), open_store, (known, cause), now)
+            startup::begin_repair(&start_settings(&config), open_store, (known, cause), now)
         });
         match begun {
             Some(Ok(true)) => {
@@ -147,7 +143,7 @@ async fn start(
         Process::new(config, open_store, service, host.events.clone())?,
     );
     let started = tokio::select! {
-        started = startup::start_keeping_cause(&settings, &mut process, pause) => started,
+        started = startup::start(&settings, &mut process, pause) => started,
         () = host.process.stopped_early() => return Ok(None),
     };
     let enrollment = std::mem::take(&mut process.enrollment);

@@ -497,7 +497,7 @@ async fn ended(config: &Config, node: &Handle, peers: &Peers, supervisor: &Super
                 Err(failure(node, error, "the node stopped"))
             }
         },
-        error = supervisor.failed_keeping_cause() => from_start_error(error),
+        error = supervisor.failed() => from_start_error(error),
         damage = node.needs_repair(), if config.auto_repair => Err(Corrupt(damage).into()),
         () = peers.removed() => from_start_error(startup::Error::Removed),
     }

@@ -18,28 +18,17 @@ pub enum Error {
     /// Any other reason, with the operator's next step.
     #[error("{0}")]
     Failed(String),
-    /// Like `Failed`, with its cause. Only hidden functions return it.
-    #[doc(hidden)]
+    /// A local failure, whose cause decides about a repair.
     #[error("{0}")]
     Fault(Fault),
 }
 
 impl Error {
     /// Returns the cause of a local failure.
-    #[doc(hidden)]
     pub fn fault_cause(&self) -> Option<Cause> {
         match self {
             Error::Fault(fault) => fault.cause,
             _ => None,
-        }
-    }
-
-    /// Returns the error as the public functions report it.
-    #[doc(hidden)]
-    pub fn without_cause(self) -> Error {
-        match self {
-            Error::Fault(fault) => Error::Failed(fault.message),
-            error => error,
         }
     }
 }

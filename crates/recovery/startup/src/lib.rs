@@ -46,22 +46,13 @@ pub use environment::{
     Activity, Addition, Answer, Environment, Fetched, Network, NewReplica, Node, NodeView, Restored,
 };
 pub use error::{Error, Refusal};
-#[doc(hidden)]
 pub use fault::{Cause, CauseBug, Fault};
-#[doc(hidden)]
 pub use history::has_had_quorum_with;
 pub use history::{Profile, Promotion, Rivals, Side, keep_history};
-#[doc(hidden)]
 pub use plan::ForceFlagBug;
 pub use settings::{Initial, Settings};
-#[doc(hidden)]
 pub use start::force_request::{ForceBug, request_force};
 pub use start::{Started, begin_repair, start};
-#[doc(hidden)]
-pub use start::{begin_repair_after, start_keeping_cause};
-/// The earlier name of [`StartupState`].
-pub use startup_state::StartupState as Lobby;
 pub use startup_state::{Caller, StartupState};
-#[doc(hidden)]
 pub use supervisor::InitialMembersBug;
 pub use supervisor::{PromotionMarks, Supervisor, VoterSurvey};

@@ -201,12 +201,6 @@ impl Supervisor {
 
     /// Completes when the member must stop.
     pub async fn failed(&self) -> Error {
-        self.failed_keeping_cause().await.without_cause()
-    }
-
-    /// Like [`Supervisor::failed`], but [`Error::fault_cause`] knows the cause of the error.
-    #[doc(hidden)]
-    pub async fn failed_keeping_cause(&self) -> Error {
         let mut failure = self.failure.subscribe();
         let found = failure
             .wait_for(Option::is_some)

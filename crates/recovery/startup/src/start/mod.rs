@@ -1,11 +1,10 @@
 //! Carries out the steps of a start.
 
 mod directory;
-mod failure_text;
 pub(crate) mod force_request;
 mod repairs;
 
-pub use repairs::{begin_repair, begin_repair_after};
+pub use repairs::begin_repair;
 
 use crate::Refusal;
 use crate::data_dir::{DataDir, Identity, NewMember, Owned, Staging, handoff};
@@ -61,16 +60,6 @@ pub struct Started {
 ///
 /// After a failure or a crash at any point, no data is lost, and this can be repeated.
 pub async fn start(
-    settings: &Settings,
-    environment: &mut dyn Environment,
-    repair_delay: Duration,
-) -> Result<Started, Error> {
-    let started = start_keeping_cause(settings, environment, repair_delay).await;
-    started.map_err(Error::without_cause)
-}
-
-/// Like [`start`], but [`Error::fault_cause`] knows the cause of its error.
-pub async fn start_keeping_cause(
     settings: &Settings,
     environment: &mut dyn Environment,
     repair_delay: Duration,

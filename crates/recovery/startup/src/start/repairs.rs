@@ -1,7 +1,6 @@
 //! Begins a repair after a failure, and completes it with the store of another member.
 
 use super::directory;
-use super::failure_text::cause_in_text;
 use crate::data_dir::{Identity, StoreOpener};
 use crate::files::blocking::blocking;
 use crate::founding::{self, Record};
@@ -24,18 +23,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Begins a repair if a member has failed because of damage, and a repair is possible. Returns whether it did. `known`
-/// is the damage that the node has found, `failure` the text of the error, and `now` the time in seconds since 1970.
+/// is the damage that the node has found, `cause` that of the error, and `now` the time in seconds since 1970.
 pub fn begin_repair(
-    settings: &Settings,
-    open_store: &StoreOpener,
-    (known, failure): (Option<Damage>, &str),
-    now: u64,
-) -> Result<bool, Error> {
-    begin_repair_after(settings, open_store, (known, cause_in_text(failure)), now)
-}
-
-/// Like [`begin_repair`], with the cause of the failure in place of its text.
-pub fn begin_repair_after(
     settings: &Settings,
     open_store: &StoreOpener,
     (known, cause): (Option<Damage>, Option<Cause>),

@@ -206,9 +206,9 @@ impl Host {
         self.was_blank = !is_decided && !wal::Wal::exists(&self.volume.wal).unwrap_or(true);
         self.starting = Some(Starting {
             startup_state: surroundings.startup_state.clone(),
-            future: Box::pin(async move {
-                startup::start_keeping_cause(&settings, &mut surroundings, Duration::ZERO).await
-            }),
+            future: Box::pin(
+                async move { startup::start(&settings, &mut surroundings, Duration::ZERO).await },
+            ),
             runtime: Builder::new_current_thread()
                 .enable_time()
                 .start_paused(true)
@@ -336,7 +336,7 @@ impl Host {
                 &error,
                 format!("the node stopped: {error}"),
             ))),
-            None => ready(member.started.supervisor.failed_keeping_cause()).or_else(|| {
+            None => ready(member.started.supervisor.failed()).or_else(|| {
                 let damage = ready(process.node.needs_repair())?;
                 Some(Error::Failed(format!("the store is corrupt: {}", damage.reason)))
             }),

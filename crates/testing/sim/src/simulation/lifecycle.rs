@@ -205,7 +205,7 @@ impl Simulation {
         host.crashes.settle();
         let settings = host.settings(&self.config);
         let failure = (damage, error.fault_cause());
-        if startup::begin_repair_after(&settings, &host.volume.opener(), failure, 0).map_err(text)? {
+        if startup::begin_repair(&settings, &host.volume.opener(), failure, 0).map_err(text)? {
             self.start_in(number, 50 * MILLI);
             self.note_damage(number, false)?;
         }

@@ -6,7 +6,6 @@ use crate::structure::sources;
 const READERS: &[&str] = &[
     // Formats.
     "base/model/src/sentences.rs",
-    "recovery/startup/src/start/failure_text.rs",
     // Reads the runbooks in the manual.
     "frontend/console/src/problems/remedies.rs",
     // Libraries that return only texts.
