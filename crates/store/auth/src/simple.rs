@@ -91,14 +91,10 @@ impl Token {
 }
 
 impl Table {
-    /// Returns a token with its index. Those that release 2679cb8 issued name their own entry instead of the one before.
-    fn find(&self, token: &str) -> Option<(u64, &Token)> {
+    fn find(&self, token: &str) -> Option<&Token> {
         let (prefix, _) = token.split_once('.')?;
-        let named = index_of(token)?.0;
-        [named, named.wrapping_sub(1)].into_iter().find_map(|index| {
-            let found = self.tokens.get(&index)?;
-            found.has_prefix(prefix).then_some((index, &**found))
-        })
+        let found = self.tokens.get(&index_of(token)?.0)?;
+        found.has_prefix(prefix).then_some(&**found)
     }
 
     fn insert(&mut self, index: u64, token: Box<Token>, held: &HashMap<String, usize>) {
@@ -134,7 +130,7 @@ impl SimpleTokens {
 
     pub fn identify(&self, token: &str, now: Duration, revision: u64) -> Result<Identity, Rejection> {
         let table = self.table.read();
-        let (_, found) = table.find(token).ok_or(Rejection::InvalidAuthToken)?;
+        let found = table.find(token).ok_or(Rejection::InvalidAuthToken)?;
         let now = millis(now);
         if found.is_doubted || found.is_due(now) && !self.held.lock().contains_key(token) {
             return Err(Rejection::InvalidAuthToken);
@@ -146,20 +142,10 @@ impl SimpleTokens {
         })
     }
 
-    /// Returns whether the token is a known one that names its own entry.
-    pub fn has_old_form(&self, token: &str) -> bool {
-        self.table
-            .read()
-            .find(token)
-            .is_some_and(|(index, _)| Some(LogIndex(index)) != index_of(token))
-    }
-
     /// Returns false, and holds nothing, if the token is malformed or has expired.
     pub(crate) fn hold(&self, token: &str, now: Duration) -> bool {
         let (table, mut held) = (self.table.read(), self.held.lock());
-        let is_due = table
-            .find(token)
-            .is_some_and(|(_, found)| found.is_due(millis(now)));
+        let is_due = table.find(token).is_some_and(|found| found.is_due(millis(now)));
         if token.len() > TOKEN_LEN_MAX || is_due && !held.contains_key(token) {
             return false;
         }
@@ -170,7 +156,7 @@ impl SimpleTokens {
     /// Ends a hold, which counts as a use.
     pub(crate) fn release(&self, token: &str) {
         let (table, mut held) = (self.table.read(), self.held.lock());
-        if let Some((_, found)) = table.find(token) {
+        if let Some(found) = table.find(token) {
             found.deadline.store(UNSET, Ordering::Relaxed);
         }
         match held.get_mut(token) {
@@ -184,7 +170,7 @@ impl SimpleTokens {
         let deadline = self.deadline(now);
         let any_expired = {
             let table = self.table.read();
-            for (_, token) in self.held.lock().keys().filter_map(|token| table.find(token)) {
+            for token in self.held.lock().keys().filter_map(|token| table.find(token)) {
                 token.deadline.store(deadline, Ordering::Relaxed);
             }
             for token in table.tokens.values() {
@@ -284,15 +270,14 @@ mod tests {
     }
 
     #[test]
-    fn a_token_may_name_its_own_entry() {
+    fn a_token_needs_its_prefix_and_its_index() {
         let tokens = SimpleTokens::new(at(300));
         let token = tokens.assign("ada", PREFIX, LogIndex(12));
-        assert_eq!(user(&tokens, "abcdefghijklmnop.13", 0).as_deref(), Some("ada"));
-        assert!(tokens.has_old_form("abcdefghijklmnop.13") && !tokens.has_old_form(&token));
+        assert_eq!(user(&tokens, &token, 0).as_deref(), Some("ada"));
         for other in [
             "abcdefghijklmnop.11",
-            "abcdefghijklmnop.14",
-            "abcdefghijklmnoq.13",
+            "abcdefghijklmnop.13",
+            "abcdefghijklmnoq.12",
         ] {
             assert_eq!(user(&tokens, other, 0), None);
         }

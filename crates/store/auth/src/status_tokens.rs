@@ -100,21 +100,22 @@ mod tests {
         }
     }
 
-    /// Fault: a token from a member without a quorum opens keys, or outlives a change of its password.
+    /// Fault: a token from a member without a quorum opens keys, or outlives its user.
     #[test]
-    fn status_tokens_are_not_ordinary_tokens_and_end_with_any_change() {
+    fn status_tokens_are_not_ordinary_tokens_and_end_with_their_user() {
         let tokens = Tokens::open("simple", secs(10)).unwrap();
         let token = tokens.issue_for_status(identity("ada"), 1, secs(0)).unwrap();
         let invalid = Err(Rejection::InvalidAuthToken);
+        let auth = crate::AuthSnapshot::default();
         assert_eq!(
-            tokens.identify_for_status(&token, secs(1), 7),
+            tokens.status.identify(&token, secs(1), |_| true),
             Ok(identity("ada"))
         );
-        assert_eq!(tokens.identify(&token, secs(1), 1, 7), invalid);
+        assert_eq!(tokens.identify(&auth, &token, secs(1), 1), invalid);
         assert_eq!(tokens.required_index(&token), None);
-        assert_eq!(tokens.identify_for_status(&token, secs(1), 8), invalid);
+        assert_eq!(tokens.identify_for_status(&auth, &token, secs(1)), invalid);
         tokens.invalidate_all(8);
-        assert_eq!(tokens.identify_for_status(&token, secs(1), 7), invalid);
+        assert_eq!(tokens.status.identify(&token, secs(1), |_| true), invalid);
         let without_tokens = Tokens::open("", secs(10)).unwrap();
         assert!(
             without_tokens

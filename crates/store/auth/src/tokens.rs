@@ -12,7 +12,7 @@ use std::time::Duration;
 #[derive(Debug)]
 pub struct Tokens {
     kind: Kind,
-    status: StatusTokens,
+    pub(crate) status: StatusTokens,
     /// Kept here because whatever ends a user's tokens must also end the cached password.
     passwords: PasswordCache,
 }
@@ -38,9 +38,6 @@ enum Kind {
     Jwt(Box<Jwt>),
     None,
 }
-
-// Released programs can rely on this. The shared table is behind a lock, as it was before it was shared.
-impl std::panic::UnwindSafe for Tokens {}
 
 impl Tokens {
     /// Parses `--auth-token`: `simple`, `jwt,sign-method=…,pub-key=…,priv-key=…,ttl=…`, or empty to disable tokens.
@@ -90,34 +87,8 @@ impl Tokens {
     pub fn required_index(&self, token: &str) -> Option<LogIndex> {
         match &self.kind {
             // The token names the entry before the one that created it.
-            Kind::Simple(tokens) if tokens.has_old_form(token) => simple::index_of(token),
             Kind::Simple(_) => simple::index_of(token).map(|before| LogIndex(before.0.saturating_add(1))),
             Kind::Jwt(_) | Kind::None => None,
-        }
-    }
-
-    /// Returns the user of a token. Extends a simple token by its TTL and returns the current auth revision for it; a
-    /// JWT contains the auth revision of its creation. `now` is monotonic, `unix_seconds` the time of day.
-    pub fn identify(
-        &self,
-        token: &str,
-        now: Duration,
-        unix_seconds: u64,
-        current_revision: u64,
-    ) -> Result<Identity, Rejection> {
-        match &self.kind {
-            Kind::Simple(tokens) => tokens.identify(token, now, current_revision),
-            Kind::Jwt(jwt) => jwt.identify(token, unix_seconds),
-            Kind::None => Err(Rejection::InvalidAuthToken),
-        }
-    }
-
-    /// Returns a JWT for a user whose password was checked at `revision`; `None` for other types, whose tokens are in
-    /// the response of the applied command. Slow, because it computes a signature: do not call it on the apply thread.
-    pub fn sign(&self, user: &str, revision: u64, unix_seconds: u64) -> Option<Result<String, Rejection>> {
-        match &self.kind {
-            Kind::Jwt(jwt) => Some(jwt.sign(user, revision, None, unix_seconds)),
-            Kind::Simple(_) | Kind::None => None,
         }
     }
 
@@ -137,20 +108,8 @@ impl Tokens {
         Ok(self.status.issue(identity, lifetime, random, now))
     }
 
-    /// Returns the user of a token from [`Tokens::issue_for_status`].
+    /// Returns the user of a token from [`Tokens::issue_for_status`], unless that user's credentials have changed.
     pub fn identify_for_status(
-        &self,
-        token: &str,
-        now: Duration,
-        current_revision: u64,
-    ) -> Result<Identity, Rejection> {
-        self.status
-            .identify(token, now, |login| login.revision == current_revision)
-    }
-
-    /// Like [`Tokens::identify_for_status`], but changes to other users and to roles leave the token valid.
-    #[doc(hidden)]
-    pub fn identify_for_status_in(
         &self,
         auth: &AuthSnapshot,
         token: &str,
@@ -163,10 +122,11 @@ impl Tokens {
         Ok(identity)
     }
 
-    /// Like [`Tokens::identify`], but changes to other users and to roles leave a JWT valid. A revoked one is rejected as
-    /// invalid instead of old, because not every client library logs in again after the latter.
-    #[doc(hidden)]
-    pub fn identify_in(
+    /// Returns the user of a token, and extends a simple token by its TTL. `now` is monotonic, `unix_seconds` the time of day.
+    ///
+    /// Changes to other users and to roles leave a JWT valid. A revoked one is rejected as invalid instead of old, because
+    /// not every client library logs in again after the latter.
+    pub fn identify(
         &self,
         auth: &AuthSnapshot,
         token: &str,
@@ -177,13 +137,13 @@ impl Tokens {
             Kind::Jwt(jwt) => jwt
                 .identify_in(auth, token, unix_seconds)
                 .ok_or(Rejection::InvalidAuthToken),
-            _ => self.identify(token, now, unix_seconds, auth.revision),
+            Kind::Simple(tokens) => tokens.identify(token, now, auth.revision),
+            Kind::None => Err(Rejection::InvalidAuthToken),
         }
     }
 
     /// Returns whether a JWT names a later auth revision than `auth`. It is then either from before a restore, or for a
     /// password that this member has yet to learn of.
-    #[doc(hidden)]
     pub fn is_ahead_of(&self, auth: &AuthSnapshot, token: &str, unix_seconds: u64) -> bool {
         let Kind::Jwt(jwt) = &self.kind else {
             return false;
@@ -192,9 +152,9 @@ impl Tokens {
         identity.is_ok_and(|identity| identity.revision > auth.revision)
     }
 
-    /// Like [`Tokens::sign`], but ties the JWT to the password that the user has in `auth`.
-    #[doc(hidden)]
-    pub fn sign_in(
+    /// Returns a JWT that is tied to the password that the user has in `auth`; `None` for other types, whose tokens are in
+    /// the response of the applied command. Slow, because it computes a signature: do not call it on the apply thread.
+    pub fn sign(
         &self,
         auth: &AuthSnapshot,
         user: &str,
@@ -214,13 +174,11 @@ impl Tokens {
     }
 
     /// Returns whether a login creates its token through the log.
-    #[doc(hidden)]
     pub fn are_replicated(&self) -> bool {
         matches!(self.kind, Kind::Simple(_))
     }
 
     /// Counts a simple token as in use, even if this member has yet to learn of it. Returns `None` for other tokens.
-    #[doc(hidden)]
     pub fn hold(self: &Arc<Self>, token: &str, now: Duration) -> Option<TokenHold> {
         let Kind::Simple(tokens) = &self.kind else {
             return None;
@@ -232,7 +190,6 @@ impl Tokens {
     }
 
     /// Returns the passwords that this member has verified.
-    #[doc(hidden)]
     pub fn passwords(&self) -> &PasswordCache {
         &self.passwords
     }
@@ -245,7 +202,6 @@ impl Tokens {
     }
 
     /// Returns the simple tokens that were evicted since the last call.
-    #[doc(hidden)]
     pub fn take_evictions(&self) -> Option<Evictions> {
         self.simple()?.take_evictions()
     }

@@ -94,7 +94,7 @@ impl Handle {
         let now = self.node.clock.now();
         Ok(self
             .tokens()
-            .identify_for_status_in(&self.auth(), token, now)?
+            .identify_for_status(&self.auth(), token, now)?
             .into())
     }
 
@@ -107,7 +107,7 @@ impl Handle {
         if !auth.has_same_credentials(principal) {
             return Ok(None);
         }
-        if let Some(token) = tokens.sign_in(&auth, name, now) {
+        if let Some(token) = tokens.sign(&auth, name, now) {
             return Ok(Some(pb::AuthenticateResponse {
                 header: Some(pb::ResponseHeader {
                     revision: self.header().revision,
@@ -136,12 +136,7 @@ impl Handle {
     pub async fn identify(&self, token: &str) -> Result<Caller> {
         if let Some(index) = self.tokens().required_index(token) {
             // A forged token may name any index.
-            let waiting = async {
-                // For a token of release 2679cb8, the entry before suffices. That shows only once it is applied.
-                self.node.wait_applied(index.0.saturating_sub(1)).await?;
-                let index = self.tokens().required_index(token).unwrap_or(index);
-                self.node.wait_applied(index.0).await
-            };
+            let waiting = self.node.wait_applied(index.0);
             match tokio::time::timeout(self.node.request_timeout(), waiting).await {
                 Ok(result) => result?,
                 Err(_) => return Err(Rejection::InvalidAuthToken.into()),
@@ -215,7 +210,7 @@ impl Handle {
         let time_of_day = self.node.clock.time_of_day().as_secs();
         Ok(self
             .tokens()
-            .identify_in(&self.auth(), token, now, time_of_day)?
+            .identify(&self.auth(), token, now, time_of_day)?
             .into())
     }
 

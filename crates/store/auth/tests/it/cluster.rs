@@ -103,7 +103,7 @@ impl World {
             unreachable!()
         };
         let store = &self.members[self.present()[0]].store;
-        let signed = store.tokens().sign_in(store.snapshot(), user, 0);
+        let signed = store.tokens().sign(store.snapshot(), user, 0);
         self.logins.push(Login {
             user,
             token: signed.map_or(response.token, Result::unwrap),
@@ -268,7 +268,7 @@ impl World {
         let now = self.time();
         let (login, store) = (&mut self.logins[number], &self.members[at].store);
         let auth = store.snapshot();
-        let identity = store.tokens().identify_in(auth, &login.token, now, 0);
+        let identity = store.tokens().identify(auth, &login.token, now, 0);
         let works = identity
             .is_ok_and(|found| found.user == login.user && auth.require_user(found.principal()).is_ok());
         let (idle, is_remembered) = if self.kind == "simple" {
@@ -474,7 +474,7 @@ fn only_a_whole_file_from_the_past_is_believed() {
         let store = &world.members[0].store;
         store
             .tokens()
-            .identify(&world.logins[0].token, world.time(), 0, 1)
+            .identify(store.snapshot(), &world.logins[0].token, world.time(), 0)
             .is_ok()
     };
     assert!(survives(&|_| (), 101));

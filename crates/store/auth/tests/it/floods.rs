@@ -74,7 +74,7 @@ impl World {
         self.members[at]
             .store
             .tokens()
-            .identify(token, self.now, 0, 1)
+            .identify(self.members[at].store.snapshot(), token, self.now, 0)
             .is_ok()
     }
 }

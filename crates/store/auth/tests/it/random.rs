@@ -84,7 +84,7 @@ proptest! {
     #[test]
     fn parsing_arbitrary_tokens_and_options_does_not_panic(text in ".{0,60}") {
         let simple = Tokens::open("simple", Duration::from_secs(1)).unwrap();
-        prop_assert!(simple.identify(&text, Duration::ZERO, 0, 1).is_err());
+        prop_assert!(simple.identify(&Default::default(), &text, Duration::ZERO, 0).is_err());
         let _ = simple.required_index(&text);
         let _ = Tokens::open(&text, Duration::ZERO);
         let _ = Tokens::open(&format!("jwt,sign-method=HS256,ttl={text}"), Duration::ZERO);

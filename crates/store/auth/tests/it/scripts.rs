@@ -54,8 +54,11 @@ impl Harness {
                 "ok".into()
             }
             ["whose", token] => {
-                let revision = self.store.snapshot().revision();
-                match self.store.tokens().identify(token, self.now, 0, revision) {
+                match self
+                    .store
+                    .tokens()
+                    .identify(self.store.snapshot(), token, self.now, 0)
+                {
                     Ok(identity) => format!("{} at revision {}", identity.user, identity.revision),
                     Err(rejection) => rejection.to_string(),
                 }

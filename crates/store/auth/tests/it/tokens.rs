@@ -1,9 +1,11 @@
 //! Tokens of all types, with keys in all supported formats.
 
-use auth::{Error, Identity, Tokens};
+use auth::{AuthSnapshot, AuthStore, Error, Identity, Tokens};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use model::Rejection;
+use model::pb::etcdserverpb::AuthRoleAddRequest;
+use model::{LogIndex, Rejection, Request};
+use std::sync::Arc;
 use std::time::Duration;
 
 const NOW: u64 = 1_700_000_000;
@@ -24,7 +26,22 @@ fn jwt(method: &str, private: &str, public: &str) -> Result<Tokens, Error> {
 }
 
 fn identify(tokens: &Tokens, token: &str, unix_seconds: u64) -> Result<Identity, Rejection> {
-    tokens.identify(token, Duration::ZERO, unix_seconds, 99)
+    tokens.identify(&AuthSnapshot::default(), token, Duration::ZERO, unix_seconds)
+}
+
+/// Returns a state without users, so that its tokens have no password stamp, like those of etcd.
+fn revision_7() -> Arc<AuthSnapshot> {
+    let mut store = AuthStore::new(Arc::new(Tokens::open("", Duration::ZERO).unwrap()));
+    for index in 1..7 {
+        let role = AuthRoleAddRequest {
+            name: format!("role-{index}"),
+        };
+        store
+            .apply(&Request::AuthRoleAdd(role), LogIndex(index), &mut Vec::new())
+            .unwrap()
+            .unwrap();
+    }
+    Arc::clone(store.snapshot())
 }
 
 fn ada(revision: u64) -> Result<Identity, Rejection> {
@@ -51,7 +68,7 @@ fn the_public_key_verifies_signatures_of_every_method() {
     ] {
         let token = jwt(method, private, "")
             .unwrap()
-            .sign("ada", 7, NOW)
+            .sign(&revision_7(), "ada", NOW)
             .unwrap()
             .unwrap();
         for tokens in [
@@ -73,7 +90,7 @@ fn the_public_key_verifies_signatures_of_every_method() {
         }
         let verify_only = jwt(method, "", public).unwrap();
         assert_eq!(
-            verify_only.sign("ada", 7, NOW),
+            verify_only.sign(&revision_7(), "ada", NOW),
             Some(Err(Rejection::TokenVerifyOnly))
         );
     }
@@ -83,7 +100,7 @@ fn the_public_key_verifies_signatures_of_every_method() {
 fn any_file_can_be_a_shared_secret() {
     for method in ["HS256", "HS384", "HS512"] {
         let tokens = jwt(method, "rsa_pkcs8", "").unwrap();
-        let token = tokens.sign("ada", 7, NOW).unwrap().unwrap();
+        let token = tokens.sign(&revision_7(), "ada", NOW).unwrap().unwrap();
         assert_eq!(identify(&tokens, &token, NOW), ada(7));
         assert_eq!(
             identify(&jwt(method, "rsa", "").unwrap(), &token, NOW),
@@ -133,13 +150,13 @@ fn invalid_options_are_rejected() {
 #[test]
 fn a_token_cannot_choose_its_signature_algorithm() {
     let tokens = jwt("RS256", "rsa", "").unwrap();
-    let token = tokens.sign("ada", 7, NOW).unwrap().unwrap();
+    let token = tokens.sign(&revision_7(), "ada", NOW).unwrap().unwrap();
     let (_, rest) = token.split_once('.').unwrap();
     let (claims, _) = rest.split_once('.').unwrap();
     // Tries the public key as a shared secret, and a token without signature.
     let secret = jwt("HS256", "rsa_public", "")
         .unwrap()
-        .sign("ada", 7, NOW)
+        .sign(&revision_7(), "ada", NOW)
         .unwrap()
         .unwrap();
     let none = format!("{}.{claims}.", BASE64.encode(r#"{"alg":"none","typ":"JWT"}"#));
@@ -211,7 +228,7 @@ fn claims_must_be_present_and_have_the_correct_type() {
 fn without_a_token_type_every_token_is_rejected() {
     let tokens = Tokens::open("", Duration::ZERO).unwrap();
     assert_eq!(identify(&tokens, "", NOW), Err(Rejection::InvalidAuthToken));
-    assert_eq!(tokens.sign("ada", 7, NOW), None);
+    assert_eq!(tokens.sign(&revision_7(), "ada", NOW), None);
 }
 
 #[test]
@@ -224,7 +241,7 @@ fn the_prefix_of_a_simple_token_consists_of_letters() {
     let prefix = tokens.prefix(&random);
     assert_eq!(prefix.len(), 16);
     assert!(prefix.bytes().all(|letter| letter.is_ascii_alphabetic()));
-    assert_eq!(tokens.sign("ada", 7, NOW), None);
+    assert_eq!(tokens.sign(&revision_7(), "ada", NOW), None);
 }
 
 /// Catches a token format that differs from github.com/golang-jwt/jwt v5, which etcd uses. The tokens were created with
@@ -248,7 +265,7 @@ fn tokens_created_by_etcd_are_accepted() {
     let (_, token) = tokens_of_go.lines().next().unwrap().split_once(' ').unwrap();
     let own_token = jwt("RS256", "rsa", "")
         .unwrap()
-        .sign("ada", 7, 4_102_444_790)
+        .sign(&revision_7(), "ada", 4_102_444_790)
         .unwrap();
     assert_eq!(own_token.as_deref(), Ok(token));
 }

@@ -1,6 +1,6 @@
 //! Tokens from clients, and key files for signing tokens.
 
-use auth::Tokens;
+use auth::{AuthSnapshot, Tokens};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use ring::hmac;
@@ -49,7 +49,7 @@ fn key_file(body: &[u8]) -> bool {
             let option = format!("jwt,sign-method={method},{part}={}", path.display());
             if let Ok(tokens) = Tokens::open(&option, Duration::ZERO) {
                 accepted = true;
-                let _ = tokens.sign("somebody", 1, 1);
+                let _ = tokens.sign(&AuthSnapshot::default(), "somebody", 1);
             }
         }
     }
@@ -66,13 +66,18 @@ fn token(body: &[u8]) -> bool {
     let Ok(token) = std::str::from_utf8(body) else {
         return false;
     };
-    let identified = FIXTURE.simple.identify(token, Duration::ZERO, 0, 1);
+    let identified = FIXTURE
+        .simple
+        .identify(&AuthSnapshot::default(), token, Duration::ZERO, 0);
     assert!(identified.is_err(), "token {token:?} was never issued");
     FIXTURE.simple.required_index(token).is_some() | is_valid(token)
 }
 
 fn is_valid(token: &str) -> bool {
-    FIXTURE.signed.identify(token, Duration::ZERO, 1, 1).is_ok()
+    FIXTURE
+        .signed
+        .identify(&AuthSnapshot::default(), token, Duration::ZERO, 1)
+        .is_ok()
 }
 
 /// Returns a signed token with these claims.

@@ -236,7 +236,13 @@ fn a_snapshot_ends_the_tokens_of_changed_users() {
     });
     world.set_password("changed", Some("y"), true);
     world.set_password("deleted", None, true);
-    let works = tokens.map(|token| world.member.tokens().identify(&token, MOMENT, 0, 1).is_ok());
+    let works = tokens.map(|token| {
+        world
+            .member
+            .tokens()
+            .identify(&Default::default(), &token, MOMENT, 0)
+            .is_ok()
+    });
     assert_eq!(works, [true, false, false]);
 }
 
