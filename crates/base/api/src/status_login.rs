@@ -12,9 +12,9 @@ use crate::methods::Rpc;
 pub const HEADER: &str = "quorate-status-login";
 
 /// Returns whether a status token suffices for a method. These change nothing, and return neither keys nor users.
-pub fn accepts_token(method: impl Into<Rpc>) -> bool {
+pub fn accepts_token(method: Rpc) -> bool {
     matches!(
-        method.into(),
+        method,
         Rpc::Status | Rpc::MemberList | Rpc::ConsoleOverview | Rpc::SiteState
     )
 }

@@ -66,12 +66,6 @@ impl Handle {
         self.shared.run_if_idle();
     }
 
-    /// Like [`Handle::read_index`], but does not wait until the index is applied.
-    pub fn confirm_commit_index(&self, callback: ReadCallback) {
-        self.shared.events.read(ReadWaiter::without_state(callback));
-        self.shared.run_if_idle();
-    }
-
     /// Confirms that a quorum has followed the leader after this call. Waits for no commit, so the index that `callback`
     /// gets may lack entries that the leader has [granted](Self::granted).
     pub fn confirm_leader(&self, callback: ReadCallback) {

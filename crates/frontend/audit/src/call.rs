@@ -3,7 +3,7 @@
 use super::key_span::KeySpan;
 use super::parameters::RecordsValue;
 use super::policy::{Keys, Level};
-use super::request::{KvRequest, find_request, request_descriptor};
+use super::request::{KvRequest, request_descriptor};
 use super::{AuditLog, encode, reflect};
 use admission::client_identity::ClientIdentity;
 use api::methods::{Effect, Kind, RequestType, Rpc};
@@ -37,8 +37,6 @@ struct State {
     succeeded: Option<bool>,
     /// Whether the request can change anything.
     has_effect: bool,
-    /// Service and method, if they are not those of the row that applies.
-    names: Option<(&'static str, &'static str)>,
 }
 
 #[derive(Default)]
@@ -57,10 +55,9 @@ impl AuditedCall {
     pub fn begin(
         log: &Arc<AuditLog>,
         client: &Arc<ClientIdentity>,
-        method: impl Into<Rpc>,
+        method: Rpc,
         user: &str,
     ) -> Option<AuditedCall> {
-        let method = method.into();
         log.can_record(method).then(|| AuditedCall {
             log: Arc::clone(log),
             client: Arc::clone(client),
@@ -70,11 +67,6 @@ impl AuditedCall {
                 ..State::default()
             }),
         })
-    }
-
-    /// Names the service and the method of a call that has no row of its own. Call it before the request is described.
-    pub fn set_names(&self, service: &'static str, method: &'static str) {
-        self.state.lock().names = Some((service, method));
     }
 
     /// Decides whether a request for keys is recorded, and begins its record.
@@ -133,11 +125,7 @@ impl AuditedCall {
 
     fn describe_by_descriptor(&self, message: &[u8]) {
         let request_type = self.method.rules().audit;
-        let descriptor = match self.state.lock().names {
-            Some((service, method)) => find_request(service, method),
-            None => request_descriptor(self.method),
-        };
-        let Some(descriptor) = descriptor else {
+        let Some(descriptor) = request_descriptor(self.method) else {
             // Health checks and reflection.
             return self.decide(request_type, Keys::Known(&[]), |out, _| {
                 out.extend_from_slice(b"{}");
@@ -183,11 +171,8 @@ impl AuditedCall {
                     encode::text(&mut out, "certificate", name);
                 }
                 encode::text(&mut out, "type", request.name());
-                let (service, method) = state
-                    .names
-                    .unwrap_or((self.method.service().name(), self.method.name()));
-                encode::text(&mut out, "service", service);
-                encode::text(&mut out, "method", method);
+                encode::text(&mut out, "service", self.method.service().name());
+                encode::text(&mut out, "method", self.method.name());
                 encode::field_name(&mut out, "parameters");
                 parameters(&mut out, &|span| {
                     self.log.records_value(&state.user, request, span)

@@ -104,8 +104,8 @@ impl AuditLog {
     }
 
     /// Returns whether requests of a method can be recorded.
-    pub fn can_record(&self, method: impl Into<Rpc>) -> bool {
-        self.can_record[method.into() as usize]
+    pub fn can_record(&self, method: Rpc) -> bool {
+        self.can_record[method as usize]
     }
 
     /// Returns whether the keys of a request can decide.

@@ -30,7 +30,7 @@ impl<'a> KvRequest<'a> {
 }
 
 /// Returns the type of the requests of a method with these names, if the descriptors contain it.
-pub(super) fn find_request(service: &str, method: &str) -> Option<MessageDescriptor> {
+fn find_request(service: &str, method: &str) -> Option<MessageDescriptor> {
     // The descriptors are compiled into the program.
     static POOL: LazyLock<DescriptorPool> =
         LazyLock::new(|| DescriptorPool::decode(api::DESCRIPTORS).unwrap_or_default());
@@ -40,10 +40,10 @@ pub(super) fn find_request(service: &str, method: &str) -> Option<MessageDescrip
 }
 
 /// Returns the type of a method's requests, if the descriptors contain it.
-pub fn request_descriptor(method: impl Into<Rpc>) -> Option<MessageDescriptor> {
+pub fn request_descriptor(method: Rpc) -> Option<MessageDescriptor> {
     static REQUESTS: LazyLock<Vec<Option<MessageDescriptor>>> = LazyLock::new(|| {
         let request = |method: &Rpc| find_request(method.service().name(), method.name());
         Rpc::ALL.iter().map(request).collect()
     });
-    REQUESTS.get(method.into() as usize)?.clone()
+    REQUESTS.get(method as usize)?.clone()
 }

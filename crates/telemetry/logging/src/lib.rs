@@ -105,28 +105,6 @@ impl Options {
 /// Installs the global log subscriber. Must be called once. Lines are written by other threads, so call [`flush`]
 /// before the process ends.
 pub fn init(options: &Options) -> Result<(), SettingsError> {
-    install(options, None)
-}
-
-/// Receives the text of a log message, and its fields with JSON-encoded values. Must not log.
-pub type Observer = fn(&str, &[(&str, String)]);
-
-/// Like [`init`]. Also passes all messages from the level info on to `observer`, whatever the outputs get.
-pub fn init_with_observer(options: &Options, observer: Observer) -> Result<(), SettingsError> {
-    install(options, Some(observer))
-}
-
-struct ObserverLayer(Observer);
-
-impl<S: Subscriber> Layer<S> for ObserverLayer {
-    fn on_event(&self, event: &Event<'_>, _context: Context<'_, S>) {
-        let mut fields = Fields::default();
-        event.record(&mut fields);
-        (self.0)(&fields.message, &fields.values);
-    }
-}
-
-fn install(options: &Options, observer: Option<Observer>) -> Result<(), SettingsError> {
     let failed = |error: &dyn std::error::Error| SettingsError(format!("cannot set up logging: {error}"));
     let json = options.json;
     let mut queues = Vec::new();
@@ -140,8 +118,6 @@ fn install(options: &Options, observer: Option<Observer>) -> Result<(), Settings
         queues: queues.clone(),
     };
     let subscriber = tracing_subscriber::registry().with(layer.with_filter(options.level));
-    let subscriber =
-        subscriber.with(observer.map(|observer| ObserverLayer(observer).with_filter(LevelFilter::INFO)));
     tracing::subscriber::set_global_default(subscriber).map_err(|error| failed(&error))?;
     QUEUES.get_or_init(|| queues);
     Ok(())

@@ -26,14 +26,6 @@ impl ReadWaiter {
         }
     }
 
-    pub fn without_state(callback: ReadCallback) -> Self {
-        Self {
-            callback: Some(callback),
-            needs_state: false,
-            needs_commit: true,
-        }
-    }
-
     pub fn without_commit(callback: ReadCallback) -> Self {
         Self {
             callback: Some(callback),
