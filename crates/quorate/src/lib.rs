@@ -44,7 +44,7 @@ pub mod programs {
 
     /// Runs `quorateutl` with the arguments and the environment of this process.
     pub fn quorateutl(engines: Engines) -> ExitCode {
-        utl::run_with(std::env::args_os().collect(), engines)
+        utl::run(std::env::args_os().collect(), engines)
     }
 }
 

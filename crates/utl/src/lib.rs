@@ -32,13 +32,7 @@ pub const ETCD_VERSION: &str = "3.7.1";
 type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
 /// Runs a command line, which begins with the name of the program.
-pub fn run(args: Vec<OsString>) -> ExitCode {
-    run_with(args, Engines::built_in())
-}
-
-/// Like [`run`], in a program with these engines.
-#[doc(hidden)]
-pub fn run_with(args: Vec<OsString>, engines: Engines) -> ExitCode {
+pub fn run(args: Vec<OsString>, engines: Engines) -> ExitCode {
     if let Some(result) = ctl::manual::serve(&args, || cli::documented(engines), &cli::pages()) {
         return result.map_or_else(Failure::report, |()| ExitCode::SUCCESS);
     }

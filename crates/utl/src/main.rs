@@ -3,5 +3,8 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    utl::run(std::env::args_os().collect())
+    utl::run(
+        std::env::args_os().collect(),
+        storage_engines::Engines::built_in(),
+    )
 }

@@ -75,6 +75,4 @@ pub use placeholder::{PLACEHOLDER_TEXT, is_placeholder};
 pub use restore::Restored;
 pub use schema::{Source, Versions, compute_layout, write, write_with_progress, write_with_versions};
 pub use snap_file::{SnapFile, snap_file, snap_file_name};
-pub use trailer::{
-    append_hash, append_hash_with_progress, hashed_bytes, verify_hash, verify_hash_with_progress,
-};
+pub use trailer::{append_hash, hashed_bytes, verify_hash};

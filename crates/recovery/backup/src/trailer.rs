@@ -11,28 +11,18 @@ const SECTOR_BYTES: u64 = 512;
 /// Fits into the cache of a processor core.
 const BUFFER_BYTES: usize = 128 << 10;
 
-/// Appends the hash that a snapshot file ends with. Reads the whole file.
-pub fn append_hash(file: &mut File) -> Result<()> {
-    append_hash_with_progress(file, &|_, _| {})
-}
-
-/// Like [`append_hash`]. Calls `progress` with the bytes read and the total.
-pub fn append_hash_with_progress(file: &mut File, progress: &dyn Fn(u64, u64)) -> Result<()> {
+/// Appends the hash that a snapshot file ends with. Reads the whole file. Calls `progress` with the bytes read and the total.
+pub fn append_hash(file: &mut File, progress: &dyn Fn(u64, u64)) -> Result<()> {
     let len = file.metadata().map_err(Error::Read)?.len();
     file.seek(SeekFrom::Start(0)).map_err(Error::Read)?;
     let hash = hash(file, len, progress)?;
     Ok(file.write_all(&hash)?)
 }
 
-/// Verifies the hash at the end of a snapshot file. Reads the whole file.
+/// Verifies the hash at the end of a snapshot file. Reads the whole file, and calls `progress` like [`append_hash`].
 ///
 /// Fails if it does not match, or if there is none: a copied database has no hash.
-pub fn verify_hash(file: &mut File) -> Result<()> {
-    verify_hash_with_progress(file, &|_, _| {})
-}
-
-/// Like [`verify_hash`]. Calls `progress` with the bytes read and the total.
-pub fn verify_hash_with_progress(file: &mut File, progress: &dyn Fn(u64, u64)) -> Result<()> {
+pub fn verify_hash(file: &mut File, progress: &dyn Fn(u64, u64)) -> Result<()> {
     let len = hashed_bytes(file)?;
     file.seek(SeekFrom::Start(0)).map_err(Error::Read)?;
     let found = hash(file, len, progress)?;

@@ -282,7 +282,7 @@ impl Replay {
             let layout = backup::compute_layout(&source)?;
             drop(measuring);
             backup::write_with_progress(&source, layout, file, &progress("writing"))?;
-            backup::append_hash_with_progress(file, &progress("hashing"))?;
+            backup::append_hash(file, &progress("hashing"))?;
             let _syncing = progress("syncing");
             Ok::<_, backup::Error>(file.sync_all()?)
         };

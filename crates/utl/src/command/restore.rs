@@ -167,7 +167,7 @@ impl<'a> HashCheck<'a> {
             Failure::error(format!("open {}: {reason}", path.display()))
         })?;
         backup::hashed_bytes(&file).map_err(explain)?;
-        let thread = std::thread::Builder::new().spawn(move || backup::verify_hash(&mut file));
+        let thread = std::thread::Builder::new().spawn(move || backup::verify_hash(&mut file, &|_, _| {}));
         let thread = thread.map_err(|error| Failure::error(format!("cannot start a thread: {error}")))?;
         Ok(HashCheck(Some(thread), explain))
     }

@@ -40,7 +40,7 @@ pub fn run(flags: &Status, timeout: Duration) -> Result<Summary> {
 fn verify_checksum(path: &Path) -> Result {
     let verified = File::open(path)
         .map_err(backup::Error::Read)
-        .and_then(|mut file| backup::verify_hash_with_progress(&mut file, &progress::bar("verifying")));
+        .and_then(|mut file| backup::verify_hash(&mut file, &progress::bar("verifying")));
     match verified {
         Err(backup::Error::NoHash) if path.metadata().is_ok_and(|file| file.len() % SECTOR_BYTES != 0) => {
             Err(Failure::error(format!(

@@ -100,6 +100,6 @@ fn write(source: &backup::Source<'_>, path: &Path) -> backup::Result<()> {
     let layout = backup::compute_layout(source)?;
     drop(measuring);
     backup::write_with_progress(source, layout, &mut file, &progress::bar("writing"))?;
-    backup::append_hash_with_progress(&mut file, &progress::bar("hashing"))?;
+    backup::append_hash(&mut file, &progress::bar("hashing"))?;
     Ok(file.sync_all()?)
 }

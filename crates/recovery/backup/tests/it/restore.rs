@@ -281,15 +281,17 @@ fn a_snapshot_with_a_wrong_hash_is_rejected() {
     use sha2::{Digest, Sha256};
     let mut bytes = Source::full().bytes();
     assert!(matches!(
-        backup::verify_hash(&mut file(&bytes)),
+        backup::verify_hash(&mut file(&bytes), &|_, _| {}),
         Err(Error::NoHash)
     ));
     let hash = Sha256::digest(&bytes);
     bytes.extend_from_slice(&hash);
-    backup::verify_hash(&mut file(&bytes)).unwrap();
+    backup::verify_hash(&mut file(&bytes), &|_, _| {}).unwrap();
     assert_eq!(database(&bytes).check().unwrap(), [""; 0]);
     bytes[5000] ^= 1;
-    let error = backup::verify_hash(&mut file(&bytes)).unwrap_err().to_string();
+    let error = backup::verify_hash(&mut file(&bytes), &|_, _| {})
+        .unwrap_err()
+        .to_string();
     assert!(error.starts_with("expected sha256 ["), "{error}");
 }
 

@@ -173,8 +173,9 @@ fn with_database(layout: &Layout, open_store: &StoreOpener, file: &File) -> Resu
     let store = Box::new(Store::open(&store, open_store)?);
     let by_etcd = log.inspection.written_last_by_etcd;
     // Only `snapshot save` appends a hash.
-    let is_snapshot =
-        || File::open(layout.database()).is_ok_and(|mut file| backup::verify_hash(&mut file).is_ok());
+    let is_snapshot = || {
+        File::open(layout.database()).is_ok_and(|mut file| backup::verify_hash(&mut file, &|_, _| {}).is_ok())
+    };
     if !by_etcd && is_snapshot() {
         fail!(
             "{database} is a snapshot, and copying it there restores nothing. To restore it, run `quorateutl snapshot restore \

@@ -22,7 +22,7 @@ pub(crate) fn run(data: &[u8]) -> bool {
 
 fn read(bytes: &[u8]) -> bool {
     let mut file = crate::scratch::unnamed(bytes);
-    let whole = backup::verify_hash(&mut file).is_ok();
+    let whole = backup::verify_hash(&mut file, &|_, _| {}).is_ok();
     let Ok(database) = BboltReader::read(file) else {
         return whole;
     };

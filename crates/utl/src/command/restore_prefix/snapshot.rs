@@ -58,7 +58,7 @@ pub(super) fn read(flags: &RestorePrefix, range: &KeyRange) -> Result<(Sorted, i
 fn open(path: &Path) -> Result<BboltReader> {
     let database = open_database(path, LOCK_TIMEOUT)?;
     let mut file = File::open(path).map_err(Failure::io)?;
-    match backup::verify_hash_with_progress(&mut file, &progress::bar("verifying")) {
+    match backup::verify_hash(&mut file, &progress::bar("verifying")) {
         // A copy of etcd's member/snap/db has none, and may be all that the user has.
         Err(backup::Error::NoHash) => log(
             "warn",
