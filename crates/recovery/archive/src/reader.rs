@@ -225,21 +225,11 @@ impl Reader {
         name: &SnapshotName,
         out: &mut impl Write,
     ) -> Result<Option<KvHash>> {
-        self.snapshot_with_progress(timeline, name, out, &|_, _| {})
+        Ok(self.linked_snapshot(timeline, name, out, &|_, _| {})?.content)
     }
 
-    /// Like [`Reader::snapshot`]. Calls `progress` with the bytes that were downloaded and the size of the object.
-    pub fn snapshot_with_progress(
-        &self,
-        timeline: Timeline,
-        name: &SnapshotName,
-        out: &mut impl Write,
-        progress: &dyn Fn(u64, u64),
-    ) -> Result<Option<KvHash>> {
-        Ok(self.linked_snapshot(timeline, name, out, progress)?.content)
-    }
-
-    /// Like [`Reader::snapshot_with_progress`], with the checksum of the log at its last entry.
+    /// Like [`Reader::snapshot`], with the checksum of the log at its last entry. Calls `progress` with the bytes that were
+    /// downloaded and the size of the object.
     pub fn linked_snapshot(
         &self,
         timeline: Timeline,

@@ -3,7 +3,7 @@
 //! Snapshots come first in each result, so that an interrupted deletion leaves no gap.
 
 use crate::inventory::parse;
-use crate::select::select_used;
+use crate::select::select;
 use crate::{Error, Request, RestoreBug, Result};
 use archive::{
     Catalog, Conflict, Extent, Object, PlanError, Reader, SegmentName, SnapshotName, Target, Timeline, Usage,
@@ -26,7 +26,7 @@ pub fn expired(
     let listing = Listing::read(reader)?;
     let mut request = Request::new(Target::Latest);
     request.timeline = only;
-    let timeline = select_used(&listing.catalog, &listing.usage, &request)?;
+    let timeline = select(&listing.catalog, &listing.usage, &request)?;
     let objects = &listing.catalog.timelines[&timeline];
     // History expires only if both clocks agree: that of this machine, and that of the newest restorable state.
     let ranges = objects.restorable_ranges();

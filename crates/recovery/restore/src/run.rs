@@ -1,7 +1,7 @@
 //! A restore: the newest usable snapshot before the target, and the log after it.
 
 use crate::inventory::Inventory;
-use crate::select::{select_used, shortfall_used, untimed};
+use crate::select::{self, select, untimed};
 use crate::{Context, Error, Event, Replay, Request, RestoreBug, Result};
 use archive::{Point, Target};
 use seeded_bugs::seeded_bug;
@@ -11,16 +11,16 @@ const UNFINISHED: &str =
     "the last segment of the log was claimed, but its upload did not finish or it was lost";
 
 /// Restores the requested state into a temporary store.
-#[seeded_bug(RestoreBug::ForgetsDamagedObject, shortfall_used(&known, &usage, timeline, request, reached)
-    => shortfall_used(&inventory.catalog(), &usage, timeline, request, reached))]
+#[seeded_bug(RestoreBug::ForgetsDamagedObject, select::shortfall(&known, &usage, timeline, request, reached)
+    => select::shortfall(&inventory.catalog(), &usage, timeline, request, reached))]
 #[seeded_bug(RestoreBug::NoFallback, inventory.unless_damaged(begun)? => Some(begun?))]
 pub fn restore(context: &Context<'_>, request: &Request) -> Result<Replay> {
     let mut inventory = Inventory::list(context)?;
     // The first listing defines the newest state. Later ones would chase a running cluster.
     let (known, usage) = (inventory.catalog(), inventory.usage());
-    let timeline = select_used(&known, &usage, request)?;
+    let timeline = select(&known, &usage, request)?;
     let check = |inventory: &Inventory<'_>, reached: Point, cause: Option<String>| {
-        let mut shortfall = shortfall_used(&known, &usage, timeline, request, reached)?;
+        let mut shortfall = select::shortfall(&known, &usage, timeline, request, reached)?;
         shortfall.faults = inventory.faults().into_iter().chain(cause).collect();
         Some(Error::Incomplete(Box::new(shortfall)))
     };
@@ -89,7 +89,7 @@ pub fn restore(context: &Context<'_>, request: &Request) -> Result<Replay> {
                 idle_ms: 0,
                 ..*request
             };
-            if let Some(assumed) = shortfall_used(&known, &usage, timeline, &exact, replay.point()) {
+            if let Some(assumed) = select::shortfall(&known, &usage, timeline, &exact, replay.point()) {
                 (context.report)(Event::Problem(assumed.to_string()));
             }
             Ok(replay)

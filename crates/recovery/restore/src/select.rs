@@ -107,22 +107,16 @@ impl fmt::Display for Shortfall {
     }
 }
 
-/// Returns the timeline that has the requested state, or else the newest state before it.
-///
-/// A catalog does not show which timelines were in use. [`select_in`] also considers that.
-pub fn select(catalog: &Catalog, request: &Request) -> Result<Timeline> {
-    select_used(catalog, &Usage::default(), request)
-}
-
 /// Lists a destination, and returns the timeline that a restore would use.
 pub fn select_in(reader: &Reader, request: &Request) -> Result<Timeline> {
     let (catalog, usage) = parse(&reader.listing()?.into_iter().collect());
-    select_used(&catalog, &usage, request)
+    select(&catalog, &usage, request)
 }
 
+/// Returns the timeline that has the requested state, or else the newest state before it.
 #[seeded_bug(RestoreBug::TrustsNewestTimeline, Error::Choice {..} => continue)]
 #[seeded_bug(MarkBug::IgnoresUse, Error::Contested {..} => continue)]
-pub(crate) fn select_used(catalog: &Catalog, usage: &Usage, request: &Request) -> Result<Timeline> {
+pub fn select(catalog: &Catalog, usage: &Usage, request: &Request) -> Result<Timeline> {
     let is_wanted = |timeline: &Timeline| request.timeline.is_none_or(|wanted| wanted == *timeline);
     let spans = catalog
         .timelines
@@ -175,17 +169,6 @@ pub(crate) fn select_used(catalog: &Catalog, usage: &Usage, request: &Request) -
     Ok(newest.timeline)
 }
 
-/// Returns how `reached` falls short of the request, if it is the last state of `timeline` that can be restored before
-/// the target.
-pub fn shortfall(
-    catalog: &Catalog,
-    timeline: Timeline,
-    request: &Request,
-    reached: Point,
-) -> Option<Shortfall> {
-    shortfall_used(catalog, &Usage::default(), timeline, request, reached)
-}
-
 /// Returns the shortfall of a restore to a time that has stopped at an entry whose time is unknown.
 #[seeded_bug(MarkBug::TrustsLateTimes, return None)]
 pub(crate) fn untimed(
@@ -205,12 +188,14 @@ pub(crate) fn untimed(
     })
 }
 
+/// Returns how `reached` falls short of the request, if it is the last state of `timeline` that can be restored before
+/// the target.
 #[seeded_bug(RangeBug::IgnoresIdleSnapshot, range.last_index == reached.index => false)]
 #[seeded_bug(RestoreBug::IgnoresGap, end.index > reached.index => false)]
 #[seeded_bug(MarkBug::IgnoresClaims, usage.claimed(timeline) => 0)]
 #[seeded_bug(RestoreBug::IgnoresLaterTimeline, usage.rank(**later) > usage.rank(timeline) => false)]
 #[seeded_bug(RangeBug::AssumesIdleCluster, Cause::End => return None)]
-pub(crate) fn shortfall_used(
+pub fn shortfall(
     catalog: &Catalog,
     usage: &Usage,
     timeline: Timeline,

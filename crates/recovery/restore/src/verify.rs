@@ -1,7 +1,7 @@
 //! Checks of a backup without a restore that is kept.
 
 use crate::inventory::Inventory;
-use crate::select::{select_used, shortfall_used};
+use crate::select::{select, shortfall};
 use crate::{Context, Error, Replay, Request, RestoreBug, Result};
 use archive::{Catalog, KvHash, Object, Point, SegmentName, Target, Timeline, Usage};
 use seeded_bugs::seeded_bug;
@@ -47,7 +47,7 @@ pub fn verify(context: &Context<'_>, only: Option<Timeline>, depth: Depth) -> Re
     if depth == Depth::Names {
         return Ok(verified);
     }
-    let newest = select_used(&known, &usage, &request).ok();
+    let newest = select(&known, &usage, &request).ok();
     let timelines = known.timelines.keys().copied();
     for timeline in timelines.filter(|timeline| only.is_none_or(|only| only == *timeline)) {
         let replay = check_contents(context, &mut inventory, &known, timeline, &mut verified.problems)?;
@@ -56,7 +56,7 @@ pub fn verify(context: &Context<'_>, only: Option<Timeline>, depth: Depth) -> Re
             verified.hash = replay.as_ref().map(Replay::hash).transpose()?;
             let missing = verified
                 .newest
-                .and_then(|reached| shortfall_used(&known, &usage, timeline, &request, reached));
+                .and_then(|reached| shortfall(&known, &usage, timeline, &request, reached));
             if verified.problems.is_empty() {
                 verified
                     .problems
@@ -89,7 +89,7 @@ fn check_names(catalog: &Catalog, usage: &Usage, request: &Request) -> Result<Ve
         old_gaps: Vec::new(),
         needs_choice: false,
     };
-    let selected = select_used(catalog, usage, request);
+    let selected = select(catalog, usage, request);
     let newest = selected.as_ref().ok().copied();
     match selected {
         Err(error @ (Error::Choice { .. } | Error::Contested { .. })) => {
@@ -102,7 +102,7 @@ fn check_names(catalog: &Catalog, usage: &Usage, request: &Request) -> Result<Ve
             verified.newest = ranges.last().map(|range| range.end());
             let missing = verified
                 .newest
-                .and_then(|reached| shortfall_used(catalog, usage, timeline, request, reached));
+                .and_then(|reached| shortfall(catalog, usage, timeline, request, reached));
             verified
                 .problems
                 .extend(missing.map(|missing| missing.to_string()));

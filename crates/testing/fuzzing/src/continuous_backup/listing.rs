@@ -113,11 +113,12 @@ fn decide(catalog: &Catalog, usage: &Usage) {
             }
         }
         let request = restore::Request::new(target);
-        let Ok(timeline) = restore::select(catalog, &request) else {
+        let Ok(timeline) = restore::select(catalog, usage, &request) else {
             continue;
         };
         for range in catalog.timelines[&timeline].restorable_ranges() {
-            let _ = restore::shortfall(catalog, timeline, &request, range.end()).map(|it| it.to_string());
+            let _ =
+                restore::shortfall(catalog, usage, timeline, &request, range.end()).map(|it| it.to_string());
         }
     }
     if let Some(expiry) = archive::expired_objects(catalog, u64::MAX, Duration::ZERO, second, |_, _| {
