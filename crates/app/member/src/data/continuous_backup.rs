@@ -75,7 +75,7 @@ impl ContinuousBackup {
         let uploader = Uploader::new(options, open, self.archive, Arc::new(member));
         let ((stop, stopped), (abort, aborted)) = (oneshot::channel(), oneshot::channel());
         let finished: BoxFuture<'static, ()> =
-            match uploader.spawn_until(async { drop(stopped.await) }, async { drop(aborted.await) }) {
+            match uploader.spawn(async { drop(stopped.await) }, async { drop(aborted.await) }) {
                 Ok(finished) => Box::pin(finished),
                 // The status and the metrics report a backup without an uploader.
                 Err(error) => {

@@ -143,16 +143,8 @@ impl Uploader {
     }
 
     /// Does [`Uploader::run`] on threads of its own, so that a mount that hangs neither takes threads from the caller's
-    /// runtime nor keeps it from shutting down. The result resolves at the end.
+    /// runtime nor keeps it from shutting down. The result resolves at the end. With `abort`, it ends without the last entries.
     pub fn spawn(
-        self,
-        stop: impl Future<Output = ()> + Send + 'static,
-    ) -> std::io::Result<impl Future<Output = ()> + Send + 'static> {
-        self.spawn_until(stop, std::future::pending())
-    }
-
-    /// Like [`Uploader::spawn`], but ends without the last entries when `abort` resolves.
-    pub fn spawn_until(
         self,
         stop: impl Future<Output = ()> + Send + 'static,
         abort: impl Future<Output = ()> + Send + 'static,

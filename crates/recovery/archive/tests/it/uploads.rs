@@ -477,7 +477,9 @@ fn a_hung_mount_does_not_block_the_stop() {
     });
     let (stop, stopped) = oneshot::channel::<()>();
     let uploader = Uploader::new(options(None), Arc::new(open), archive, member);
-    let finished = uploader.spawn(async { drop(stopped.await) }).unwrap();
+    let finished = uploader
+        .spawn(async { drop(stopped.await) }, std::future::pending())
+        .unwrap();
     has_entered.recv().unwrap();
     drop(stop);
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
