@@ -79,7 +79,7 @@ pub enum ProposeError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum UnknownOutcome {
-    /// It was sent to a leader that runs etcd or an older version, and that leader was replaced. For a
+    /// It was sent to a leader that runs etcd, and that leader was replaced. For a
     /// configuration change, this holds with any leader.
     LeaderChange,
     /// It may be part of a snapshot that this member has received.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Leader priority of a member that has not set one, or that runs etcd or an older version.
+/// Leader priority of a member that has not set one, or that runs etcd.
 pub const DEFAULT_LEADER_PRIORITY: u16 = 100;
 
 /// State of a member's log and state machine, as of the last tick or change of its role.

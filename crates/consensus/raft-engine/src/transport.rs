@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 
 /// Sends messages to other members. It may lose, delay and reorder them. It must not deliver forwarded proposals twice,
-/// because a leader that runs etcd or an older version would append them twice. [`MessageKind`](crate::MessageKind) does not distinguish them, so a transport
+/// because a leader that runs etcd would append them twice. [`MessageKind`](crate::MessageKind) does not distinguish them, so a transport
 /// must not repeat any message. Both methods are called by the raft thread and must not block.
 pub trait Transport: Send + Sync + 'static {
     /// Sends encoded raft messages to `to`, in order where possible. Drops messages that do not fit into a bounded

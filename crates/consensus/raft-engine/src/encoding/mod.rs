@@ -3,7 +3,7 @@
 //! # Borrowed fields
 //!
 //! Raft messages use etcd's `raftpb.Message`. Some features store data in fields that Raft leaves empty for that message
-//! type. etcd and earlier releases ignore those fields, so these features need no negotiation. Values must stay below 2^62,
+//! type. etcd ignores those fields, so these features need no negotiation. Values must stay below 2^62,
 //! or the receiver closes the connection.
 //!
 //! | Message | Field | Content | Code in `consensus/` |
@@ -40,7 +40,7 @@
 //!
 //! Quorate adds one message type. Type 64 is a bound proposal, which is only valid in its `term`. `log_term` is the
 //! sender's boot ID, `index` is the sequence number of the first entry, and `commit` is the sequence number of the sender's
-//! oldest pending proposal. etcd and earlier releases reject this type, so a follower only sends it to a leader that has
+//! oldest pending proposal. etcd rejects this type, so a follower only sends it to a leader that has
 //! set bit 0.
 
 pub mod change;

@@ -22,7 +22,7 @@ use crate::{LearnerBug, Role};
 /// Ticks for which worse candidates are ignored. The best one may be unable to reach a majority.
 const ORDERED_TICKS: u64 = 5;
 
-/// Ticks between two requests for pre-votes. Members that run etcd or an older version grant them only after a timeout.
+/// Ticks between two requests for pre-votes. Members that run etcd grant them only after a timeout.
 /// A late response to an earlier request still counts, so this need not follow the round trip.
 const RETRY_TICKS: u64 = 3;
 

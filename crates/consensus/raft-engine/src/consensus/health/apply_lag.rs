@@ -4,7 +4,7 @@
 //! proposals wait while it lags itself, or while a majority does. One slow follower therefore slows only its own clients.
 //! A member whose state machine makes no progress at all does not count: waiting for it would stop the cluster.
 //!
-//! Followers report their lag in the `reject_hint` of heartbeat responses, which etcd and older versions ignore.
+//! Followers report their lag in the `reject_hint` of heartbeat responses, which etcd ignores.
 
 use std::collections::{BTreeMap, VecDeque};
 

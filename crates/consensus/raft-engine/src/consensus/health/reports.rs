@@ -1,7 +1,7 @@
 //! The reports of members about their speed, and the own observations of a leader.
 //!
-//! Reports are in the `reject_hint` of heartbeats and their responses, which etcd and older versions leave empty and
-//! ignore. Its lowest bit belongs to `forwarding` and `apply_lag`.
+//! Reports are in the `reject_hint` of heartbeats and their responses, which etcd leaves empty and
+//! ignores. Its lowest bit belongs to `forwarding` and `apply_lag`.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -80,7 +80,7 @@ pub(super) struct Follower {
     pub heard_tick: u64,
     /// Last tick at which the leader may have repeated an unanswered probe.
     pub probed_tick: Option<u64>,
-    /// `None` if it runs etcd or an older version.
+    /// `None` if it runs etcd.
     pub report: Option<Report>,
     /// Ticks for which its oldest unacknowledged entry had waited, at the last ticks with entries in flight.
     waits: VecDeque<u64>,

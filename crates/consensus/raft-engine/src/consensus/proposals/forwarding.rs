@@ -1,6 +1,6 @@
 //! Forwards proposals so that the leader of one term appends each of them at most once, in order, and without gaps.
 //!
-//! The protocol uses fields that raft leaves empty in these messages, and that etcd and older versions ignore:
+//! The protocol uses fields that raft leaves empty in these messages, and that etcd ignores:
 //!
 //! | message | `reject_hint` | `log_term` | `index` | `commit` |
 //! | --- | --- | --- | --- | --- |

@@ -6,7 +6,7 @@
 //!
 //! The order makes the search cheap: a committed entry can only be the oldest bound proposal.
 //!
-//! A leader that runs etcd or an older version passes proposals on to its successor, and a snapshot hides its entries.
+//! A leader that runs etcd passes proposals on to its successor, and a snapshot hides its entries.
 //! There is no proof then, so the caller is told that the outcome is unknown.
 //!
 //! A table of applied request IDs would make any retry safe, but it would be replicated state that etcd doesn't have.

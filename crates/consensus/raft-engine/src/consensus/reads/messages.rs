@@ -1,6 +1,6 @@
 //! The messages of reads, in raft's `MsgReadIndex` and `MsgReadIndexResp`.
 //!
-//! etcd and older versions send and read only the context and `index`. They also commit `index`, so it is always a true
+//! etcd sends and reads only the context and `index`. It also commits `index`, so it is always a true
 //! commit index.
 
 use bytes::Bytes;

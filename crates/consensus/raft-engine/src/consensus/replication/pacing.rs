@@ -2,7 +2,7 @@
 //!
 //! A follower acknowledges entries once they are on its disk, and drops appends when two windows wait for its state
 //! machine. The leader would read and send those again and again. So from one window on, the follower sets a flag in its
-//! responses, and the second window takes the appends in flight. etcd and older versions ignore the flag.
+//! responses, and the second window takes the appends in flight. etcd ignores the flag.
 
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 //!
 //! In raft, an acknowledgement both counts towards a quorum and lets the leader send more. Only the first needs a sync. So
 //! a follower with a slow write puts a *receipt* into its heartbeat responses: the last entry in its memory, in `index` and
-//! `log_term`. etcd and older versions ignore these fields.
+//! `log_term`. etcd ignores these fields.
 //!
 //! A receipt changes only which entries the leader sends next, never what it counts as durable. The follower checks each
 //! append as always, so a wrong or late receipt can do no harm.

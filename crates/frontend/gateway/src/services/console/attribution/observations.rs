@@ -21,9 +21,7 @@ pub(super) async fn of_peers(
     let fetch = |id| async move {
         let fetched = exchange?.fetch_observations(id, request.clone());
         let observations = tokio::time::timeout(FETCH_TIMEOUT, fetched).await.ok()??;
-        // Version 0.4 ignores the question about watchers.
-        (request.watched.is_some() == observations.watchers.is_some())
-            .then(|| (observations, shared.started.elapsed()))
+        Some((observations, shared.started.elapsed()))
     };
     let mut peers: Vec<_> = shared.node.cluster().members().map(|member| member.id).collect();
     peers.retain(|id| *id != shared.node.member_id());
