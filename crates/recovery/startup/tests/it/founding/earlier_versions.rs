@@ -1,6 +1,6 @@
 //! The rules that keep histories apart when a peer sends no lineage.
 
-use founding::{
+use startup::founding::{
     EMPTY_REVISION, Founder, FoundingBug, FoundingId, LISTEN_TIME, Quorum, Record, Stage, Start, View,
 };
 

@@ -1,14 +1,14 @@
 //! Quorate's use of a data directory: the real conversions, log and state machine, without Raft and threads.
 
-use crate::machine::{ConfChange, IDENTITY, Machine, Payload, state_machine};
+use super::machine::{ConfChange, IDENTITY, Machine, Payload, state_machine};
 use apply::{Client, StateMachine};
 use bytes::Bytes;
-use data_dir::{DataDir, Disk, Options, Owned};
 use membership::{Change, ChangeKind, Version};
 use model::{Command, LogIndex, MemberId, Term};
 use prost::Message;
 use raft_engine::Configuration;
 use raft_engine::consensus::HardState;
+use startup::data_dir::{DataDir, Disk, Options, Owned};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use storage::memory::MemoryBackend;
 use storage::{Backend, Batch, ColumnFamily, Sizes, Snapshot};
 use wal::{Entry, Record, Wal};
 
-pub fn open(host: &Machine) -> data_dir::Result<DataDir> {
+pub fn open(host: &Machine) -> startup::data_dir::Result<DataDir> {
     DataDir::open(Options {
         data_dir: &host.data_dir(),
         wal_dir: Some(&host.wal_dir()),
@@ -25,11 +25,11 @@ pub fn open(host: &Machine) -> data_dir::Result<DataDir> {
     })
 }
 
-pub fn take_over(host: &Machine) -> data_dir::Result<Owned> {
+pub fn take_over(host: &Machine) -> startup::data_dir::Result<Owned> {
     open(host)?.take_over(IDENTITY, false)
 }
 
-pub fn revert(host: &Machine) -> data_dir::Result<Option<Version>> {
+pub fn revert(host: &Machine) -> startup::data_dir::Result<Option<Version>> {
     open(host)?.revert()
 }
 
@@ -187,7 +187,7 @@ impl Quorate {
 /// Makes the current store `store.2` behind a link, beside the remains of an older one, as a node can.
 fn number_store(host: &Machine) -> PathBuf {
     let (link, numbered) = (host.member("store"), host.member("store.2"));
-    match data_dir::current_store(&host.data_dir()).unwrap() {
+    match startup::data_dir::current_store(&host.data_dir()).unwrap() {
         Some(current) => fs::rename(current, &numbered).unwrap(),
         None => fs::create_dir(&numbered).unwrap(),
     }

@@ -4,7 +4,7 @@ use apply::ConsistentIndex;
 use bytes::Bytes;
 use model::{LogIndex, Term};
 use raft_engine::consensus::HardState;
-use repair::{Site, StoreOpener};
+use startup::repair::{MemberFiles, StoreOpener};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -140,7 +140,7 @@ impl Member {
         self.dir.path().join("member").join(name)
     }
 
-    pub fn site(&self) -> Site {
-        Site::new(self.dir.path(), Arc::new(self.log.clone()), opener()).with_segment_bytes(4096)
+    pub fn site(&self) -> MemberFiles {
+        MemberFiles::new(self.dir.path(), Arc::new(self.log.clone()), opener()).with_segment_bytes(4096)
     }
 }

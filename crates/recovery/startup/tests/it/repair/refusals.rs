@@ -1,7 +1,7 @@
 //! Files and sources that do not justify a repair, or do not fit.
 
-use crate::member::{IDENTITY, MARKER, Member, position_of, write_store};
-use repair::{Repair, diagnose};
+use super::member::{IDENTITY, MARKER, Member, position_of, write_store};
+use startup::repair::{Repair, diagnose};
 
 #[test]
 fn intact_or_missing_files_are_no_reason_for_a_repair() {

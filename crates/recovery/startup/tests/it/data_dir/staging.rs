@@ -1,13 +1,13 @@
 //! A restore on start whose directory another program or process uses too.
 
-use crate::machine::{IDENTITY, Machine, copy_files};
-use crate::quorate::{etcd_directory, open_store};
+use super::machine::{IDENTITY, Machine, copy_files};
+use super::quorate::{etcd_directory, open_store};
 use backup::BboltReader;
-use data_dir::{Disk, Error, NewMember, Staging, StagingBug, StoreOpener};
+use startup::data_dir::{Disk, Error, NewMember, Staging, StagingBug, StoreOpener};
 use std::fs;
 use std::sync::Arc;
 
-fn recover(host: &Machine) -> data_dir::Result<bool> {
+fn recover(host: &Machine) -> startup::data_dir::Result<bool> {
     Staging::recover(&host.data_dir(), &host.wal_dir(), Disk::default())
 }
 

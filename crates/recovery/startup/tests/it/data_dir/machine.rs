@@ -18,7 +18,7 @@ use std::time::Duration;
 use storage::Backend;
 use tempfile::TempDir;
 
-pub const IDENTITY: data_dir::Identity = data_dir::Identity {
+pub const IDENTITY: startup::data_dir::Identity = startup::data_dir::Identity {
     member: MemberId(1),
     cluster: ClusterId(77),
 };

@@ -1,10 +1,10 @@
 //! Directories that cannot be continued safely. Each refusal names its cause, and changes nothing.
 
-use crate::machine::{IDENTITY, Machine, copy_files};
-use crate::quorate::{Quorate, etcd_directory, open, open_store, revert, take_over};
+use super::machine::{IDENTITY, Machine, copy_files};
+use super::quorate::{Quorate, etcd_directory, open, open_store, revert, take_over};
 use apply::ConsistentIndex;
-use data_dir::Identity;
 use model::MemberId;
+use startup::data_dir::Identity;
 use std::fs;
 use storage::Batch;
 
@@ -131,7 +131,7 @@ fn a_log_inside_a_directory_that_is_replaced() {
 #[test]
 fn an_interrupted_restore() {
     let host = Machine::new();
-    data_dir::create_for_restore(&host.data_dir()).unwrap();
+    startup::data_dir::create_for_restore(&host.data_dir()).unwrap();
     assert_refused(&host, "restore again");
 }
 

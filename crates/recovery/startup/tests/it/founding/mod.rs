@@ -1,0 +1,4 @@
+//! The ID of a founding. The simulator covers the agreement on an ID.
+
+mod earlier_versions;
+mod seeds;
