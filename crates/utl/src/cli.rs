@@ -72,8 +72,8 @@ pub enum Command {
     Convert(Convert),
     /// Reset the root password the next time the member starts
     Passwd(Passwd),
-    /// Compare the sides of a split brain and choose which to keep (alias: history)
-    #[command(subcommand, infer_subcommands = true, alias = "history")]
+    /// Compare the sides of a split brain and choose which to keep
+    #[command(subcommand, infer_subcommands = true)]
     SplitBrain(crate::command::split_brain::SplitBrain),
     /// Print the version
     Version,

@@ -26,11 +26,7 @@ fn released_command_names_keep_working() {
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap()
     };
-    for (released, name) in [
-        ("history", "split-brain"),
-        ("hi", "split-brain"),
-        ("s", "snapshot"),
-    ] {
+    for (released, name) in [("sp", "split-brain"), ("s", "snapshot")] {
         assert!(
             help(released).contains(&format!("quorateutl {name}")),
             "{released}"

@@ -103,7 +103,6 @@ commands! {
             name: "du", run: connected(exploration::du), formats: Format::OF_NESTED, is_write: false,
         }
         /// Search keys and values for text or a regular expression
-        #[command(alias = "se")]
         Search(_: Flags) {
             name: "search", run: connected(exploration::search), formats: Format::OF_NESTED, is_write: false,
         }

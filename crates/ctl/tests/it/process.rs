@@ -331,7 +331,7 @@ fn no_secret_is_printed() {
 #[test]
 fn commands_can_be_abbreviated_and_boolean_flags_take_a_value() {
     // The error is about the arguments, so the command was recognized.
-    for (short, command) in [("lo", "lock"), ("loc", "lock"), ("se", "search")] {
+    for (short, command) in [("lo", "lock"), ("loc", "lock")] {
         check(&[short], 128, &format!("Run 'quoratectl {command} --help'"));
     }
     check(&["mem", "rem"], 128, "member ID is not provided");
