@@ -44,7 +44,7 @@ impl Directory {
             return Ok(Directory::Etcd { database });
         }
         let member = member_dir::path(data_dir);
-        let Ok(Some(path)) = data_dir::current_store(data_dir) else {
+        let Ok(Some(path)) = startup::data_dir::current_store(data_dir) else {
             let has_etcd_files = [member_dir::DATABASE, member_dir::ETCD_OBSTACLE]
                 .iter()
                 .any(|name| member.join(name).exists());
@@ -77,7 +77,7 @@ impl StoreDir {
 
     fn warn_if_behind(&self, store: Arc<dyn Backend>) -> Arc<dyn Backend> {
         if let Some(entries @ 1..) =
-            data_dir::entries_after_store(&self.member.join(member_dir::WAL), &*store)
+            startup::data_dir::entries_after_store(&self.member.join(member_dir::WAL), &*store)
         {
             let message =
                 "the store lacks the last entries of the log; start and stop the member to include them";

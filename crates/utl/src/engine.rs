@@ -94,6 +94,6 @@ impl Engine {
 }
 
 /// Returns a function that opens an existing store with the engine that wrote it.
-pub(crate) fn opener(list: Engines) -> data_dir::StoreOpener {
+pub(crate) fn opener(list: Engines) -> startup::data_dir::StoreOpener {
     Arc::new(move |path| Engine::of(path, list).map_err(storage::Error::Engine)?.open(path))
 }

@@ -8,10 +8,10 @@ use crate::{Result, log, progress, source};
 use backup::{BboltReader, Progress, Restored};
 use ctl::Failure;
 use ctl::print::Summary;
-use data_dir::NextRevision;
 use membership::{Cluster, InitialCluster, check_urls};
 use restore::Replay;
 use serde_json::json;
+use startup::data_dir::NextRevision;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
@@ -212,7 +212,7 @@ fn to_failure(error: membership::Error) -> Failure {
 /// Identity and directories of the new member.
 struct Plan {
     target: Target,
-    member: data_dir::NewMember,
+    member: startup::data_dir::NewMember,
 }
 
 impl Plan {
@@ -229,7 +229,7 @@ impl Plan {
         let data_dir = flags.data_dir.clone().unwrap_or_else(default);
         Ok(Plan {
             target: Target::new(data_dir, flags.wal_dir.clone())?,
-            member: data_dir::NewMember { cluster, own },
+            member: startup::data_dir::NewMember { cluster, own },
         })
     }
 

@@ -21,7 +21,7 @@ pub(super) fn run(flags: &Export, machine: &Machine) -> Result<Summary> {
     if output.exists() {
         return Err(Failure::error(format!("{} exists already", output.display())));
     }
-    data_dir::handoff::check_no_swap(&machine.dirs.data).map_err(Failure::error)?;
+    startup::data_dir::handoff::check_no_swap(&machine.dirs.data).map_err(Failure::error)?;
     let dirs = select(&machine.dirs, flags.previous.as_ref())?;
     let _locks = machine.lock_out_servers(&dirs)?;
     // The name is fixed, so that the next run removes what a killed one has left.

@@ -30,9 +30,9 @@ use crate::directory::Directory;
 use cli::Member;
 use ctl::Failure;
 use ctl::print::Summary;
-use data_dir::handoff;
 use machine::Machine;
 use serde_json::json;
+use startup::data_dir::handoff;
 use std::time::Duration;
 use storage_engines::Engines;
 

@@ -13,9 +13,9 @@ use crate::{Result, cli, log, progress, source};
 use backup::{BboltReader, Restored};
 use ctl::Failure;
 use ctl::print::Summary;
-use data_dir::{NewMember, NextRevision};
 use membership::{Cluster, InitialCluster};
 use serde_json::json;
+use startup::data_dir::{NewMember, NextRevision};
 use std::fs;
 use std::path::Path;
 use support::member_dir;
@@ -322,7 +322,7 @@ impl State {
             .map(|member| member.id);
         let own = own.ok_or_else(|| Failure::error("this member is missing in --initial-cluster"))?;
         let (member, staged) = (NewMember { cluster, own }, machine.dirs.staged());
-        data_dir::create_for_restore(&staged.data).map_err(Failure::io)?;
+        startup::data_dir::create_for_restore(&staged.data).map_err(Failure::io)?;
         let store = staged.member().join(member_dir::UNFINISHED_STORE);
         let restored = match self {
             State::Snapshot(database) => {

@@ -26,7 +26,7 @@ pub(super) struct Stopped {
 
 /// Returns whether a directory has a store, or a database of etcd.
 pub(super) fn has_data(dirs: &Dirs) -> bool {
-    !matches!(data_dir::current_store(&dirs.data), Ok(None))
+    !matches!(startup::data_dir::current_store(&dirs.data), Ok(None))
         || !matches!(backup::etcd_database(&dirs.data), Ok(None))
 }
 
@@ -50,7 +50,7 @@ impl Stopped {
                 .map_err(Failure::error)?;
             backend
         } else {
-            let store = data_dir::current_store(&dirs.data).map_err(Failure::error)?;
+            let store = startup::data_dir::current_store(&dirs.data).map_err(Failure::error)?;
             let store = store.ok_or_else(|| Failure::error(format!("{dirs} has no data")))?;
             let engine = Engine::of(&store, engines).map_err(Failure::error)?;
             shadow::fill(&store, dir.path(), engine).map_err(at(&store))?;

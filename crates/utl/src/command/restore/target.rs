@@ -94,7 +94,7 @@ impl Target {
         store: impl FnOnce(&Path) -> Result<T>,
         log: impl FnOnce(&Path) -> Result,
     ) -> Result<T> {
-        data_dir::create_for_restore(&self.data_dir).map_err(Failure::io)?;
+        startup::data_dir::create_for_restore(&self.data_dir).map_err(Failure::io)?;
         let unfinished = self.member.join(UNFINISHED_STORE);
         let result = store(&unfinished)?;
         if let Some(parent) = self.wal_dir.parent().filter(|dir| !dir.as_os_str().is_empty()) {

@@ -85,7 +85,7 @@ impl Dirs {
     }
 
     pub(crate) fn journal(&self) -> PathBuf {
-        data_dir::handoff::swap_journal(&self.data)
+        startup::data_dir::handoff::swap_journal(&self.data)
     }
 
     /// Returns the data that was set aside, most recent first.

@@ -57,13 +57,17 @@ fn trial(wal: &str, old: Old, stuck: Option<&str>, changes: u32) -> Result<bool,
     };
     let is_killed = swap.run(old).is_err_and(|error| error.to_string() == "killed");
     left.set(u32::MAX);
-    if data_dir::handoff::check_no_swap(&dirs.data).is_ok() && !has(&dirs, "old") && !has(&dirs, "new") {
+    if startup::data_dir::handoff::check_no_swap(&dirs.data).is_ok()
+        && !has(&dirs, "old")
+        && !has(&dirs, "new")
+    {
         return Err("a member can start on partial data");
     }
     if stuck.is_some() {
         // It can only report the failure.
         let _ = swap.resume();
-        data_dir::handoff::check_no_swap(&dirs.data).map_err(|_| "the member can never start again")?;
+        startup::data_dir::handoff::check_no_swap(&dirs.data)
+            .map_err(|_| "the member can never start again")?;
     }
     swap.resume().map_err(|_| "the second run fails")?;
     let expected: &[&str] = match old {
