@@ -1,8 +1,7 @@
 //! Takes the place of `rare.rs` without the feature `all-keys`. It accepts no signature, and makes none.
 //!
-//! RustCrypto's curves and RSA are a quarter of the Rust client's dependencies, and most programs never run them. But a
-//! released program may connect to a cluster with P-521 certificates, so `all-keys` stays on unless a manifest turns it
-//! off, as the manual recommends. Certificates are checked by the same rules either way.
+//! RustCrypto's curves and RSA are a quarter of the Rust client's dependencies, and most programs never run them. So
+//! `quorate-client` leaves them out by default. Certificates are checked by the same rules either way.
 
 use super::library::signature::RsaPublicKeyComponents;
 use crate::der::Reader;
