@@ -46,7 +46,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     prost_build::Config::new()
         .bytes(["."])
-        .btree_map([".quorate.console.v1"])
         .message_attribute(".quorate.sites.v1", "#[non_exhaustive]")
         .enum_attribute(".quorate.sites.v1", "#[non_exhaustive]")
         .include_file("pb.rs")

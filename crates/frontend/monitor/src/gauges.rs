@@ -1,8 +1,7 @@
 //! State of other parts of the member, read from their metrics.
 
-use console::pb::{BackupStatus, Certificate, Latencies};
+use console::pb::{BackupStatus, Certificate, Latencies, PeerLatencies};
 use prometheus::proto::{Histogram, Metric, MetricFamily};
-use std::collections::BTreeMap;
 
 const FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
 /// An fsync of the log that takes longer is an event. A bound of the histogram.
@@ -18,7 +17,7 @@ pub(crate) struct Gauges {
     /// Slow fsyncs of the log since the start.
     pub(crate) slow_syncs: u64,
     pub(crate) fsyncs: Option<Latencies>,
-    pub(crate) round_trips: BTreeMap<u64, Latencies>,
+    pub(crate) round_trips: Vec<PeerLatencies>,
 }
 
 impl Gauges {
@@ -79,14 +78,14 @@ fn fsyncs(metric: &Metric) -> Latencies {
     }
 }
 
-fn round_trips(families: &[MetricFamily]) -> BTreeMap<u64, Latencies> {
+fn round_trips(families: &[MetricFamily]) -> Vec<PeerLatencies> {
     let metrics = series(families, "etcd_network_peer_round_trip_time_seconds").iter();
     let round_trips = metrics.filter_map(|metric| {
         let to = metric.get_label().iter().find(|label| label.name() == "To")?;
-        Some((
-            u64::from_str_radix(to.value(), 16).ok()?,
-            totals(metric.get_histogram()),
-        ))
+        Some(PeerLatencies {
+            to: u64::from_str_radix(to.value(), 16).ok()?,
+            latencies: Some(totals(metric.get_histogram())),
+        })
     });
     round_trips.collect()
 }

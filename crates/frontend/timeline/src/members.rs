@@ -52,9 +52,11 @@ fn sample(time_ms: i64, member: u64, now: &MemberStatus, before: &MemberStatus) 
         .fsyncs
         .as_ref()
         .and_then(|now| added(now, before.fsyncs.as_ref()));
-    let round_trips = now.round_trips.iter().filter_map(|(to, now)| {
-        let mean_ms = mean_ms(&added(now, before.round_trips.get(to))?);
-        Some(RoundTrip { to: *to, mean_ms })
+    let round_trips = now.round_trips.iter().filter_map(|now| {
+        let before = before.round_trips.iter().find(|before| before.to == now.to);
+        let before = before.and_then(|before| before.latencies.as_ref());
+        let mean_ms = mean_ms(&added(now.latencies.as_ref()?, before)?);
+        Some(RoundTrip { to: now.to, mean_ms })
     });
     MemberSample {
         member,
@@ -88,7 +90,7 @@ fn mean_ms(latencies: &Latencies) -> f32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use model::pb::quorate::console::v1::MethodCalls;
+    use model::pb::quorate::console::v1::{MethodCalls, PeerLatencies};
 
     fn latencies(count: i64, total_us: i64, buckets: &[i64]) -> Latencies {
         Latencies {
@@ -100,6 +102,10 @@ mod tests {
 
     /// `latencies` are those of its fsyncs and of its round trips to member 2.
     fn member(id: u64, seconds: i64, puts: i64, latencies: &[Latencies]) -> MemberOverview {
+        let to_member_2 = |trips: &Latencies| PeerLatencies {
+            to: 2,
+            latencies: Some(trips.clone()),
+        };
         let status = MemberStatus {
             uptime_us: seconds * 1_000_000,
             calls: vec![MethodCalls {
@@ -108,7 +114,7 @@ mod tests {
                 ..Default::default()
             }],
             fsyncs: latencies.first().cloned(),
-            round_trips: latencies.iter().skip(1).map(|trips| (2, trips.clone())).collect(),
+            round_trips: latencies.iter().skip(1).map(to_member_2).collect(),
             ..Default::default()
         };
         MemberOverview {
