@@ -67,7 +67,8 @@ pub mod raft {
         ConfChangeStep, Configuration, Engine, EngineParts, EntryRange, Error, Fault, Handle, HandoverReason,
         Health, InvalidConfChange, LeaderChange, LogWrite, MachineError, Member, Observer, Options,
         PeerStatus, ProposeError, ReadCallback, ReadError, Replication, Role, StateMachine, Status,
-        StepError, TransferCallback, TransferError, Transition, Transport, UnknownOutcome, is_uninitialized,
+        StepError, TransferCallback, TransferError, Transition, Transport, Tuning, UnknownOutcome,
+        is_uninitialized,
     };
 }
 

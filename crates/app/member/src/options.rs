@@ -1,20 +1,16 @@
 //! Translates the configuration into the options of the node and the gateway.
 
-use crate::cluster::peer_bridge::PeerClient;
 use crate::data::etcd_database::backup_source;
-use crate::data::store;
+use crate::data::{log_disk, store};
+use crate::process::occupancy::Occupancy;
 use crate::process::system_memory;
 use config::address::texts;
 use config::command_line::ETCD_VERSION;
 use config::{AutoCompaction, Config};
 use node::SnapshotSource;
-use rafthttp::Peers;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Maximum time between flushes of a quiet store. A busy one is flushed every minute, which bounds the replay after a crash.
-const FLUSH_AGE: Duration = Duration::from_secs(600);
 
 pub fn start_settings(config: &Config) -> startup::Settings {
     let mut settings = startup::Settings::default();
@@ -44,45 +40,57 @@ pub fn start_settings(config: &Config) -> startup::Settings {
     settings
 }
 
-pub fn node_options(
-    config: &Config,
-    (started, client_urls): (&startup::Started, Vec<String>),
-    peers: &Peers,
-    (connector, authenticator): (Arc<dyn peer::Connector>, Arc<peer::Authenticator>),
-    open_store: node::StoreOpener,
-    tokens: Arc<auth::Tokens>,
-    registry: prometheus::Registry,
-) -> node::Options {
-    let memory = system_memory::available();
+/// Returns the options of the node, with the sizes that depend on this machine.
+pub fn node_options(config: &Config, occupancy: &Occupancy) -> node::Options {
+    let mut options = configured(config);
+    options.raft.kept_segments = log_disk::KEPT_SEGMENTS;
+    occupancy.adapt_log(&mut options.wal);
+    options.mvcc.row_cache_bytes = store::row_cache_bytes(config);
+    options.watch.ring_bytes_max = options.watch.ring_bytes_max.min(system_memory::available() / 64);
+    options.watch.watcher_bytes_max = watcher_bytes_max(config);
+    crate::cluster::inherited_quota::load(config, &mut options);
+    options
+}
+
+fn configured(config: &Config) -> node::Options {
+    let default = node::Options::default();
+    let mut mvcc = default.mvcc;
+    mvcc.compaction_hash = config.features.is_enabled("CompactHashCheck");
     node::Options {
-        data_dir: config.data_dir.clone(),
-        wal_dir: config.wal_dir.clone(),
-        wal_files: None,
-        environment: Arc::new(node::LimitedMemory(
-            Arc::new(node::SystemEnvironment),
-            memory as u64,
-        )),
-        name: config.name.clone(),
-        client_urls,
-        bootstrap: node::Bootstrap::of(started),
-        force_new_cluster: started.is_forced,
+        raft: node::RaftTuning {
+            pre_vote: config.pre_vote,
+            initial_election_tick_advance: config.election_tick_advance,
+            leader_priority: config.leader_priority,
+            auto_handover: config.auto_handover,
+            one_round_trip: config.one_round_trip,
+            snapshot_count: config.snapshot_count,
+            log_retain_entries: config.catchup_entries,
+            ..default.raft
+        },
+        wal: wal::Options {
+            fsync: !config.unsafe_no_fsync,
+            ..default.wal
+        },
+        mvcc,
+        watch: watch::Options {
+            progress_interval: config.progress_interval,
+            ..default.watch
+        },
+        is_replica: config.replica,
         keeps_revision: config.unsafe_allow.allows(support::Unsafe::KeepRevision),
         accepted_log_loss: config.accepted_log_loss,
         heartbeat: config.heartbeat,
         election_timeout: config.election_timeout,
-        initial_election_tick_advance: config.election_tick_advance,
-        pre_vote: config.pre_vote,
-        snapshot_count: config.snapshot_count,
-        flush_age: FLUSH_AGE,
-        snapshot_catchup_entries: config.catchup_entries,
         slow_apply: config.warn_apply,
         request_bytes_max: config.request_bytes_max,
         txn_keys_max: config.txn_keys_max,
         quota_bytes: config.quota_bytes,
+        compact_when_full: config.compact_when_full,
         space: config.space.clone(),
         learners_max: config.learners_max,
-        keep_cluster_version: config.keep_cluster_version,
         strict_reconfig_check: config.strict_reconfig_check,
+        keep_cluster_version: config.keep_cluster_version,
+        keep_etcd_version: config.keep_etcd_version,
         auto_compaction: match config.auto_compaction {
             AutoCompaction::Off => node::AutoCompaction::Off,
             AutoCompaction::Periodic(period) => node::AutoCompaction::Periodic(period),
@@ -91,40 +99,23 @@ pub fn node_options(
         compaction_batch: config.compaction_batch,
         compaction_pause: config.compaction_pause,
         defrag_threshold: config.defrag_threshold,
-        compaction_hash: config.features.is_enabled("CompactHashCheck"),
-        large_value_bytes: None,
-        row_cache_bytes: store::row_cache_bytes(config),
-        watch: watch::Options {
-            progress_interval: config.progress_interval,
-            ring_bytes_max: (memory / 64).min(watch::Options::default().ring_bytes_max),
-            ..watch::Options::default()
+        verify_files_interval: Some(config.verify_files_interval).filter(|interval| !interval.is_zero()),
+        corruption_checks: node::CorruptionChecks {
+            periodic: Some(config.corrupt_check_interval).filter(|interval| !interval.is_zero()),
+            compactions: (config.features.is_enabled("CompactHashCheck"))
+                .then_some(config.compact_hash_check_interval),
         },
-        lease_checkpoint_interval: std::time::Duration::from_secs(10),
         version: ETCD_VERSION.to_owned(),
-        tokens,
         bcrypt_cost: config.bcrypt_cost,
-        wal: wal::Options {
-            fsync: !config.unsafe_no_fsync,
-            ..wal::Options::default()
-        },
-        open_store,
-        peers: Arc::new(PeerClient {
-            peers: peers.clone(),
-            local_member: started.identity.member,
-            connector,
-            authenticator,
-            replica_runtime: config.replica.then(tokio::runtime::Handle::current),
-        }),
-        transport: Arc::new(peers.clone()),
-        archive: None,
-        tracer: None,
-        registry,
+        password_checks_max: config.password_checks_max.unwrap_or(default.password_checks_max),
+        password_cache_size: config.password_cache_size,
+        ..default
     }
 }
 
 /// Returns the memory for watchers: the half that the store and the clients leave, less what the member itself needs during
 /// a large delete. More memory for clients raises it, so that an operator has a way past the limit.
-pub(crate) fn watcher_bytes_max(config: &Config) -> usize {
+fn watcher_bytes_max(config: &Config) -> usize {
     const OWN_BYTES: usize = 64 << 20;
     let half = system_memory::available() / 2;
     let left = half.saturating_sub(OWN_BYTES).max(half / 2);

@@ -1,11 +1,12 @@
 //! The parts of a running member: the node, its peers, the client gateway and the backup.
 
-use crate::cluster::peer_bridge::{PeerRequestHandler, StatusBridge};
+use crate::cluster::peer_bridge::{PeerClient, PeerRequestHandler, StatusBridge};
 use crate::cluster::replacement::JoinHandler;
 use crate::cluster::{inherited_quota, mixed_cluster, outdated, peer_access};
 use crate::data::continuous_backup::{ContinuousBackup, RunningBackup};
 use crate::data::etcd_database::Converter;
 use crate::data::repairs::{self, Corrupt};
+use crate::data::{log_disk, store};
 use crate::environment::Process;
 use crate::metrics;
 use crate::options::{console_options, gateway_options, node_options};
@@ -149,34 +150,40 @@ impl Running {
         let weak_node = Arc::new(OnceLock::new());
         let authenticator = process.authenticator((started.identity.cluster, started.identity.member));
         let network = (connector.clone(), authenticator.clone());
-        let peers = prepared.peers(config, &started, network.clone(), weak_node.clone())?;
+        let peers = prepared.peers(config, &started, network, weak_node.clone())?;
         peers.attach_founding(started.supervisor.clone());
         let events = process.events.clone();
         let (clients, incoming) = process.into_ports().await?;
-        let mut options = node_options(
-            config,
-            (&started, clients.advertised_urls(config)),
-            &peers,
-            network,
-            prepared.open_store.clone(),
-            prepared.tokens.clone(),
-            registry.clone(),
-        );
-        options.environment = Arc::new(node::WithEvents(options.environment, events));
-        occupancy.adapt_log(&mut options.wal);
-        options.archive = prepared.backup.as_ref().map(ContinuousBackup::log_archive);
-        options.tracer = traces.as_ref().map(|traces| Arc::clone(&traces.tracer));
-        let node = inherited_quota::start_node(config, options)?;
-        node.set_open_to_clients(false);
+        let resources = node::Resources {
+            data_dir: config.data_dir.clone(),
+            wal_dir: config.wal_dir.clone(),
+            wal_files: None,
+            name: config.name.clone(),
+            client_urls: clients.advertised_urls(config),
+            bootstrap: Bootstrap::of(&started),
+            force_new_cluster: started.is_forced,
+            is_open_to_clients: false,
+            memory_bytes: crate::system_memory::available() as u64,
+            store_free_bytes: Arc::new(store::free_bytes(config)),
+            log_disk: Some(Arc::new(log_disk::space(config))),
+            tokens: prepared.tokens.clone(),
+            open_store: prepared.open_store.clone(),
+            peers: Arc::new(PeerClient {
+                peers: peers.clone(),
+                local_member: started.identity.member,
+                connector: connector.clone(),
+                authenticator: authenticator.clone(),
+                replica_runtime: config.replica.then(tokio::runtime::Handle::current),
+            }),
+            transport: Arc::new(peers.clone()),
+            environment: Arc::new(node::SystemEnvironment),
+            archive: prepared.backup.as_ref().map(ContinuousBackup::log_archive),
+            tracer: traces.as_ref().map(|traces| Arc::clone(&traces.tracer)),
+            registry: registry.clone(),
+            events,
+        };
+        let node = Handle::start(node_options(config, occupancy), resources)?;
         peer_access::attach(&authenticator, config, &node, &started.supervisor);
-        configure(&node, config);
-        prepared
-            .tokens
-            .passwords()
-            .set_capacity(config.password_cache_size);
-        if config.replica {
-            node.serve_as_replica();
-        }
         if let Err(error) = started.directory.record_log() {
             node.halt().await;
             return Err(error.into());
@@ -206,9 +213,7 @@ impl Running {
                 .serve(incoming, handler, async { drop(stopped.await) })
                 .await
         };
-        if !config.verify_files_interval.is_zero() {
-            node.start_verification(config.verify_files_interval);
-        }
+        node.start_verification();
         Ok(Running {
             peer_server: (stop, tokio::spawn(serving)),
             followers,
@@ -318,11 +323,7 @@ impl Running {
             return Err(failure(node, Fault::new(Cause::Damage, error), what));
         }
         crate::data::root_password::reset(config.data_dir.clone(), node).await;
-        node.start_corruption_checks(node::CorruptionChecks {
-            periodic: Some(config.corrupt_check_interval).filter(|interval| !interval.is_zero()),
-            compactions: (config.features.is_enabled("CompactHashCheck"))
-                .then_some(config.compact_hash_check_interval),
-        });
+        node.start_corruption_checks();
         Ok(())
     }
 
@@ -356,7 +357,7 @@ impl Running {
 
     /// Begins to accept clients.
     fn open(&mut self, config: &Config) {
-        self.node.set_open_to_clients(true);
+        self.node.open_to_clients();
         self.is_open.send_replace(true);
         self.accepts.send_replace(true);
         if self.gateway.is_none() {
@@ -464,31 +465,11 @@ impl Running {
     }
 }
 
-/// Applies the settings that a node takes after its start.
-fn configure(node: &Handle, config: &Config) {
-    node.watch_hub()
-        .limit_watcher_bytes(crate::options::watcher_bytes_max(config));
-    node.raft().set_leader_priority(config.leader_priority);
-    node.raft().set_one_round_trip(config.one_round_trip);
-    node.raft().set_auto_handover(config.auto_handover);
-    if config.compact_when_full {
-        let data_dir = config.data_dir.clone();
-        node.compact_when_full(move || {
-            let disk = rustix::fs::statvfs(&data_dir).ok()?;
-            // Some file systems report no size at all.
-            (disk.f_blocks > 0).then(|| disk.f_bavail.saturating_mul(disk.f_frsize))
-        });
-    }
-    crate::data::log_disk::keep_extra_segments(config, node);
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    node.limit_password_checks(config.password_checks_max.unwrap_or((cores / 2).clamp(2, 16)));
-}
-
 /// Completes when the node has stopped, or must stop.
 async fn ended(config: &Config, node: &Handle, peers: &Peers, supervisor: &Supervisor) -> Ended {
     tokio::select! {
         biased;
-        stopped = node.stopped_keeping_cause() => match stopped {
+        stopped = node.stopped() => match stopped {
             Ok(()) if node.is_removed() => from_start_error(startup::Error::Removed),
             Ok(()) => Ok(None),
             Err(error) => {

@@ -2,7 +2,7 @@
 //!
 //! The crates below this one know one thing each: `raft_engine` orders bytes, `apply` turns them into changes, `watch`
 //! delivers events. The node connects them, and adds everything that needs a clock. It knows neither gRPC nor sockets:
-//! other members are reached through the [`Peers`] and the transport in [`Options`], and time comes from an
+//! other members are reached through the [`Peers`] and the transport in [`Resources`], and time comes from an
 //! [`Environment`]. The simulator can therefore run the same node ([`SingleThreadedNode`]).
 //!
 //! A request is one of three kinds, depending on which member must know about it.
@@ -107,11 +107,12 @@ pub use leases::checkpoints::LongLeaseBug;
 pub use lifecycle::backlog::StopBug;
 pub use lifecycle::lost_writes::RecoveryBug;
 pub use lifecycle::single_threaded::SingleThreadedNode;
-pub use options::environment::{Environment, LimitedMemory, SystemEnvironment, WithEvents};
+pub use options::environment::{Environment, SystemEnvironment};
 pub use options::log_archive::{AppliedEntry, LogArchive};
 pub use options::peers::{BoxFuture, Peers};
-pub use options::{AutoCompaction, Bootstrap, Options, SpaceOptions, StoreOpener};
-pub use raft_engine::DEFAULT_LEADER_PRIORITY;
+pub use options::resources::{Bootstrap, Resources};
+pub use options::{AutoCompaction, Options, SpaceOptions};
+pub use raft_engine::{DEFAULT_LEADER_PRIORITY, Tuning as RaftTuning};
 pub use requests::caller::Caller;
 pub use requests::patience::Patience;
 pub use requests::stats::RequestStats;
@@ -120,6 +121,7 @@ pub use requests::traces::with_span;
 pub use space::CompactionBug;
 pub use space::log_retention::DiskSpace;
 pub use space::quotas::{Quota, QuotaScope};
+pub use startup::data_dir::StoreOpener;
 #[doc(hidden)]
 pub use tasks::leader_calls::OneWayBug;
 #[doc(hidden)]

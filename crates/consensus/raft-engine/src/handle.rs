@@ -219,14 +219,12 @@ impl Handle {
         *self.shared.health.lock()
     }
 
-    /// Sets the leader priority of this member, from the next tick on. A leader hands over to a member with a higher one
-    /// once that has caught up and is healthy, unless it leads because of [`transfer_leader`](Self::transfer_leader).
+    /// Changes [`Tuning::leader_priority`](crate::Tuning::leader_priority), from the next tick on.
     pub fn set_leader_priority(&self, priority: u16) {
         self.shared.priority.store(priority, Ordering::Relaxed);
     }
 
-    /// Sets whether this member, as the leader, hands over by itself for any [reason](crate::HandoverReason). That is the
-    /// default.
+    /// Changes [`Tuning::auto_handover`](crate::Tuning::auto_handover).
     pub fn set_auto_handover(&self, is_enabled: bool) {
         self.shared.may_hand_over.store(is_enabled, Ordering::Relaxed);
     }
@@ -236,18 +234,12 @@ impl Handle {
         self.shared.defers_elections.store(defers, Ordering::Relaxed);
     }
 
-    /// Keeps this many segments of the log, so that it continues a store that was copied earlier.
-    pub fn keep_segments(&self, count: u16) {
-        self.shared.kept_segments.store(count, Ordering::Relaxed);
-    }
-
     /// Returns the value of [`Handle::defer_elections`].
     pub fn defers_elections(&self) -> bool {
         self.shared.defers_elections.load(Ordering::Relaxed)
     }
 
-    /// Sets whether requests at followers may take one round trip between members instead of two, which is the default. A
-    /// follower can then commit [some entries](crate::StateMachine::early_commits) before the leader does.
+    /// Changes [`Tuning::one_round_trip`](crate::Tuning::one_round_trip).
     pub fn set_one_round_trip(&self, is_enabled: bool) {
         self.shared.saves_round_trips.store(is_enabled, Ordering::Relaxed);
     }

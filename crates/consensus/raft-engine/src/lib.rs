@@ -84,7 +84,7 @@
 //! After a failed write or sync, an error of the state machine, or a panic, the engine sends, writes, applies and
 //! acknowledges nothing more, and calls `on_fault`.
 //!
-//! Memory is bounded: queued requests by the [`Options`], proposals in flight and unapplied entries by [`consensus`].
+//! Memory is bounded: queued requests by the [`Tuning`], proposals in flight and unapplied entries by [`consensus`].
 
 mod bugs;
 pub mod consensus;
@@ -117,7 +117,7 @@ pub use health::{DEFAULT_LEADER_PRIORITY, HandoverReason, Health};
 #[doc(hidden)]
 pub use observer::Notice;
 pub use observer::{EntryRange, LeaderChange, LogWrite, Observer};
-pub use options::{Bootstrap, Member, Options};
+pub use options::{Bootstrap, Member, Options, Tuning};
 pub use state_machine::{AppliedPosition, CommittedEntry, ConfChangeResult, StateMachine};
 pub use status::{PeerStatus, Replication, Role, Status};
 pub use transport::{Checkpoint, Transport};

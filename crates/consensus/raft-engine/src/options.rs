@@ -6,24 +6,25 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use crate::{Fault, Observer};
+use crate::{DEFAULT_LEADER_PRIORITY, Fault, Observer};
 
-/// Settings of one engine. [`Options::new`] returns etcd's defaults.
-#[derive(Clone)]
-pub struct Options {
-    /// ID of this member, not 0.
-    pub id: u64,
-    /// Length of a tick, and of the leader's heartbeat interval.
-    pub heartbeat_interval: Duration,
-    /// Ticks without a leader before a member starts an election: a random number between this and twice as many.
-    pub election_ticks: usize,
+/// The limits and switches of an engine, which depend neither on its member nor on its timing.
+#[derive(Clone, Debug)]
+pub struct Tuning {
     /// Run a pre-vote before raising the term, so that a member that comes back does not depose a leader.
     pub pre_vote: bool,
     /// Start with the election timer advanced, so that the first election of a cluster takes one tick.
     pub initial_election_tick_advance: bool,
-    /// Whether the state was restored, and has had no leader since. The member then waits for
-    /// [`Handle::give_up_lost_entries`](crate::Handle::give_up_lost_entries).
-    pub is_restored: bool,
+    /// A leader hands over to a member with a higher priority once that has caught up and is healthy, unless it leads
+    /// because of [`Handle::transfer_leader`](crate::Handle::transfer_leader).
+    pub leader_priority: u16,
+    /// As the leader, hand over for any [reason](crate::HandoverReason) without being asked.
+    pub auto_handover: bool,
+    /// Let requests at followers take one round trip between members instead of two. A follower can then commit
+    /// [some entries](crate::StateMachine::early_commits) before the leader does.
+    pub one_round_trip: bool,
+    /// Segments of the log that outlast their release, so that the log continues a store that was copied earlier.
+    pub kept_segments: u16,
     /// Applied entries between two snapshot markers, each of which releases the log before it (etcd's
     /// `--snapshot-count`).
     pub snapshot_count: u64,
@@ -39,6 +40,41 @@ pub struct Options {
     pub proposals_waiting_bytes_max: usize,
     /// Maximum number of pending reads; more are rejected.
     pub reads_waiting_max: usize,
+}
+
+impl Default for Tuning {
+    fn default() -> Self {
+        Self {
+            pre_vote: true,
+            initial_election_tick_advance: true,
+            leader_priority: DEFAULT_LEADER_PRIORITY,
+            auto_handover: true,
+            one_round_trip: true,
+            kept_segments: 0,
+            snapshot_count: 10_000,
+            log_retain_entries: 5_000,
+            log_retain_bytes: 64 << 20,
+            proposals_waiting_max: 100_000,
+            proposals_waiting_bytes_max: 128 << 20,
+            reads_waiting_max: 100_000,
+        }
+    }
+}
+
+/// Settings of one engine. [`Options::new`] returns etcd's defaults.
+#[derive(Clone)]
+pub struct Options {
+    /// ID of this member, not 0.
+    pub id: u64,
+    /// Length of a tick, and of the leader's heartbeat interval.
+    pub heartbeat_interval: Duration,
+    /// Ticks without a leader before a member starts an election: a random number between this and twice as many.
+    pub election_ticks: usize,
+    /// Limits and switches.
+    pub tuning: Tuning,
+    /// Whether the state was restored, and has had no leader since. The member then waits for
+    /// [`Handle::give_up_lost_entries`](crate::Handle::give_up_lost_entries).
+    pub is_restored: bool,
     /// How long proposals and reads wait for a leader before they are dropped.
     pub request_timeout: Duration,
     /// Returns whether the caller of a proposal has given up. Such a proposal is dropped if it is still queued: without
@@ -66,15 +102,8 @@ impl Options {
             id,
             heartbeat_interval: Duration::from_millis(100),
             election_ticks: 10,
-            pre_vote: true,
-            initial_election_tick_advance: true,
+            tuning: Tuning::default(),
             is_restored: false,
-            snapshot_count: 10_000,
-            log_retain_entries: 5_000,
-            log_retain_bytes: 64 << 20,
-            proposals_waiting_max: 100_000,
-            proposals_waiting_bytes_max: 128 << 20,
-            reads_waiting_max: 100_000,
             request_timeout: Duration::from_secs(7),
             is_abandoned: Arc::new(|_| false),
             snapshot_dir,

@@ -31,42 +31,25 @@ pub(crate) struct Shared {
     driver: Mutex<Option<Waker>>,
     pub(crate) counters: Arc<EventCounters>,
     options: Options,
-    reserve_bytes: usize,
 }
 
 impl Hub {
     /// Creates a hub at the newest revision of `store`.
     pub fn new(store: Store, options: Options) -> Hub {
-        Hub::with_reserve(store, options, 0)
-    }
-
-    /// Creates a hub that spends memory to keep lagging watchers away from the store. The ring grows by up to
-    /// `reserve_bytes`, and a queue with its maximum number of responses appends further events to them.
-    #[doc(hidden)]
-    pub fn with_reserve(store: Store, options: Options, reserve_bytes: usize) -> Hub {
         Hub {
             shared: Arc::new(Shared {
-                state: Mutex::new(State::new(store, &options, reserve_bytes)),
+                state: Mutex::new(State::new(store, &options)),
                 passes: Mutex::new(Passes::default()),
                 unblocked_streams: Mutex::new(Vec::new()),
                 driver: Mutex::new(None),
                 counters: Arc::new(EventCounters::default()),
                 options,
-                reserve_bytes,
             }),
         }
     }
 
-    /// Rejects further watchers while the existing ones, with their keys, take this much memory.
-    #[doc(hidden)]
-    pub fn limit_watcher_bytes(&self, bytes: usize) {
-        self.shared.with_state(|state, _| {
-            state.watcher_bytes_max = bytes;
-            state.watchers.share = Some(bytes / 4 * 3);
-        });
-    }
-
-    /// Returns a live counter of the watchers' memory beyond three quarters of that limit, which others must do without.
+    /// Returns a live counter of the watchers' memory beyond three quarters of [`Options::watcher_bytes_max`], which
+    /// others must do without.
     #[doc(hidden)]
     pub fn excess_watcher_bytes(&self) -> Arc<AtomicUsize> {
         self.shared
@@ -177,7 +160,7 @@ impl Hub {
         let queue = Arc::new(Queue::new(
             self.shared.options.queue_responses_max,
             self.shared.options.queue_bytes_max,
-            self.shared.reserve_bytes > 0,
+            self.shared.options.reserve_bytes > 0,
             self.shared.counters.clone(),
             memory,
         ));

@@ -9,6 +9,9 @@ pub struct Options {
     pub ring_revisions_max: usize,
     /// Approximate maximum size of these revisions in bytes.
     pub ring_bytes_max: usize,
+    /// Memory that keeps lagging watchers away from the store. The ring grows by up to this many bytes. Unless it is zero,
+    /// a queue with its maximum number of responses appends further events to them.
+    pub reserve_bytes: usize,
     /// Maximum number of event responses queued on a stream. A stream may queue one more for each of its watchers, so
     /// that one change that all of them watch does not make them unsynced.
     pub queue_responses_max: usize,
@@ -16,6 +19,8 @@ pub struct Options {
     pub queue_bytes_max: usize,
     /// Maximum number of watchers on all streams. Further create requests are rejected.
     pub watchers_max: usize,
+    /// Maximum memory of all watchers, with their keys. Further create requests are rejected.
+    pub watcher_bytes_max: usize,
     /// Interval between progress responses for watchers that requested them. Each stream adds up to a tenth, so that
     /// they do not all report at once.
     pub progress_interval: Duration,
@@ -26,9 +31,11 @@ impl Default for Options {
         Options {
             ring_revisions_max: 100_000,
             ring_bytes_max: 8 << 20,
+            reserve_bytes: 0,
             queue_responses_max: 128,
             queue_bytes_max: 4 << 20,
             watchers_max: 2_000_000,
+            watcher_bytes_max: usize::MAX,
             progress_interval: Duration::from_secs(600),
         }
     }

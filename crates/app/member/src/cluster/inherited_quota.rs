@@ -18,23 +18,21 @@ fn path(config: &Config) -> PathBuf {
     member_dir::join(&config.data_dir, member_dir::INHERITED_QUOTA)
 }
 
-/// Starts the node with the stored quota. Its replay of the log could otherwise raise an alarm.
-pub fn start_node(config: &Config, mut options: node::Options) -> Result<Handle, startup::Fault> {
-    let start = |options| Handle::launch(options, config.keep_etcd_version);
+/// Gives the node the stored quota. Its replay of the log could otherwise raise an alarm.
+pub fn load(config: &Config, options: &mut node::Options) {
+    if config.has_own_quota {
+        return;
+    }
     let text = std::fs::read_to_string(path(config)).unwrap_or_default();
-    let quota = match text.trim().parse::<i64>() {
-        Ok(quota) if !config.has_own_quota => {
-            info!(
-                quota,
-                "using the quota that this member has taken from its voters; --quota-backend-bytes overrides it"
-            );
-            u64::try_from(quota).ok()
-        }
-        Err(_) if !config.has_own_quota && config.replica => config.quota_bytes,
-        Ok(_) | Err(_) => return start(options),
-    };
-    options.quota_bytes = quota.or(Some(u64::MAX));
-    start(options).inspect(|node| node.inherit_quota(quota))
+    let stored = text.trim().parse::<i64>().ok();
+    if let Some(quota) = stored {
+        info!(
+            quota,
+            "using the quota that this member has taken from its voters; --quota-backend-bytes overrides it"
+        );
+        options.quota_bytes = u64::try_from(quota).ok();
+    }
+    options.is_quota_inherited = stored.is_some() || options.is_replica;
 }
 
 /// Follows the quota of the voters until this member votes itself.

@@ -11,27 +11,20 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// Segments to keep for file copies: as many as etcd keeps.
-const KEPT_SEGMENTS: u16 = 5;
+pub(crate) const KEPT_SEGMENTS: u16 = 5;
 
-/// Lets a node keep segments for file copies, and retain older ones for followers that return.
-pub(crate) fn keep_extra_segments(config: &Config, node: &node::Handle) {
-    if !is_nearly_full(config) {
-        node.raft().keep_segments(KEPT_SEGMENTS);
-    }
+/// Returns a function that measures the disk of the log.
+pub(crate) fn space(config: &Config) -> impl Fn() -> DiskSpace + use<> {
     let (log_dir, data_dir) = (config.log_dir(), config.data_dir.clone());
-    node.retain_log(move || measure(&log_dir, &data_dir));
+    move || measure(&log_dir, &data_dir)
 }
 
 /// Removes the retained segments if the disk has filled up while the member was stopped. A start needs some space.
 pub(crate) fn make_room(config: &Config) {
-    if is_nearly_full(config) {
+    if measure(&config.log_dir(), &config.data_dir).is_nearly_full() {
         // The start itself reports a log that is missing, locked or not writable.
         let _ = wal::Wal::remove_retained(&config.log_dir());
     }
-}
-
-fn is_nearly_full(config: &Config) -> bool {
-    measure(&config.log_dir(), &config.data_dir).free_bytes < DiskSpace::FREE_BYTES_MIN
 }
 
 fn measure(log_dir: &Path, data_dir: &Path) -> DiskSpace {

@@ -70,6 +70,16 @@ pub fn check_engine(config: &Config) -> anyhow::Result<()> {
     )
 }
 
+/// Returns a function that measures the free space on the disk of the store.
+pub(crate) fn free_bytes(config: &Config) -> impl Fn() -> Option<u64> + use<> {
+    let data_dir = config.data_dir.clone();
+    move || {
+        let disk = rustix::fs::statvfs(&data_dir).ok()?;
+        // Some file systems report no size at all.
+        (disk.f_blocks > 0).then(|| disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+}
+
 /// Returns the size of the row cache, which is as much as the engine gives up of its own memory.
 pub fn row_cache_bytes(config: &Config) -> usize {
     config.engine().reservable_bytes(memory_bytes(config))

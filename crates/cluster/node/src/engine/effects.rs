@@ -211,7 +211,7 @@ impl EffectRunner {
         } else if unflushed % FLUSH_CHECK_BYTES < bytes {
             node.wakeups.flush.wake_by(node.clock.now() + SOON);
         }
-        if let Some(archive) = &node.options.archive {
+        if let Some(archive) = &node.resources.archive {
             archive.append(
                 &entries,
                 node.state.store.view().revision(),
@@ -245,7 +245,7 @@ impl EffectRunner {
         if expired > 0 {
             self.node.metrics.leases_expired.inc_by(expired);
         }
-        if has_checkpoints && self.node.options.peers.has_etcd_members() {
+        if has_checkpoints && self.node.resources.peers.has_etcd_members() {
             lessor.lock().suspect_etcd();
         } else if has_checkpoints && member_started {
             self.node.notifiers.lease_checkpoint.notify_one();
@@ -264,7 +264,7 @@ impl EffectRunner {
     pub fn announce(&self, members: MemberList) {
         let node = &self.node;
         failpoint::point!("memberBeforeAnnounce");
-        node.options.peers.members_changed(&members.members);
+        node.resources.peers.members_changed(&members.members);
         node.notifiers.versions.notify_one();
         node.notifiers.members.notify_waiters();
         if members.is_removed {

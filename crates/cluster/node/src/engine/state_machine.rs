@@ -277,7 +277,9 @@ impl NodeStateMachine {
             .flat_map(|voter| voter.peer_urls.clone())
             .collect();
         let has_room = learners < options.learners_max;
-        match options
+        match self
+            .node
+            .resources
             .peers
             .voters_accepted(self.node.cluster, urls, learner, has_room)
         {
@@ -334,7 +336,7 @@ impl NodeStateMachine {
     }
 
     fn members(&self) -> MemberList {
-        let initial = self.node.options.bootstrap.members();
+        let initial = self.node.resources.bootstrap.members();
         let applied = self.machine.applied().index;
         MemberList::new(self.machine.cluster(), applied, self.node.member, initial)
     }
@@ -401,7 +403,7 @@ impl NodeStateMachine {
             }
             let archived = self
                 .node
-                .options
+                .resources
                 .archive
                 .as_ref()
                 .and_then(|_| to_applied_entry(&entry));
@@ -456,7 +458,7 @@ impl StateMachine for NodeStateMachine {
 
     /// A leader can hold some six windows, including its messages and the proposals of two followers.
     fn window_bytes(&self) -> u64 {
-        self.node.options.environment.memory_bytes() / 32
+        self.node.resources.memory_bytes / 32
     }
 
     fn can_hold_writes(&self) -> bool {
@@ -498,7 +500,7 @@ impl StateMachine for NodeStateMachine {
     fn install(&mut self, dir: &Path, snapshot: &AppliedPosition) -> Result<(), MachineError> {
         let staged = self.data_dir.stage_snapshot(dir)?;
         failpoint::point!("applyBeforeOpenSnapshot");
-        let backend = (self.node.options.open_store)(&staged)?;
+        let backend = (self.node.resources.open_store)(&staged)?;
         // Same text as in etcd, here and in the engine, so that operators find it.
         tracing::info!(index = snapshot.index, "applySnapshot: opened snapshot backend");
         failpoint::point!("applyAfterOpenSnapshot");

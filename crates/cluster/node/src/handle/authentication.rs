@@ -82,7 +82,7 @@ impl Handle {
                 user: request.name,
                 revision,
             };
-            let (random, now) = (self.node.options.environment.random(), self.node.clock.now());
+            let (random, now) = (self.node.resources.environment.random(), self.node.clock.now());
             let token = self.tokens().issue_for_status(identity, random, now)?;
             return Ok(pb::AuthenticateResponse { header: None, token });
         }
@@ -120,7 +120,7 @@ impl Handle {
         let internal = pb::InternalAuthenticateRequest {
             name: name.to_owned(),
             password: String::new(),
-            simple_token: tokens.prefix(&self.node.options.environment.random().to_be_bytes()),
+            simple_token: tokens.prefix(&self.node.resources.environment.random().to_be_bytes()),
         };
         let response = self
             .node
@@ -202,7 +202,7 @@ impl Handle {
     /// Keeps a simple token from expiring for as long as a stream is open.
     #[doc(hidden)]
     pub fn hold_token(&self, token: &str) -> Option<auth::TokenHold> {
-        self.node.options.tokens.hold(token, self.node.clock.now())
+        self.node.resources.tokens.hold(token, self.node.clock.now())
     }
 
     fn identify_applied(&self, token: &str) -> Result<Caller> {
@@ -212,11 +212,6 @@ impl Handle {
             .tokens()
             .identify(&self.auth(), token, now, time_of_day)?
             .into())
-    }
-
-    /// Sets the number of passwords that are checked at the same time. Call before clients are served.
-    pub fn limit_password_checks(&self, max: usize) {
-        self.node.password_checks.queue.set_limit(max);
     }
 
     /// Returns whether a login that needs a password check would wait for seconds.

@@ -10,7 +10,7 @@ use startup::repair::Damage;
 impl Handle {
     /// Returns [`crate::LogArchive::restorable`] of the continuous backup.
     pub fn backup_restorable(&self) -> Option<(model::Revision, std::time::Duration)> {
-        self.node.options.archive.as_ref()?.restorable()
+        self.node.resources.archive.as_ref()?.restorable()
     }
 
     /// Returns the current problems of this member. Needs neither a quorum nor a disk.
@@ -31,7 +31,7 @@ impl Handle {
             found.push(kind.found(sentences::alarm(&alarm)));
         }
         let backup = node
-            .options
+            .resources
             .archive
             .as_ref()
             .and_then(|archive| archive.problem(node.clock.time_of_day()));
@@ -63,7 +63,7 @@ impl Handle {
     }
 
     fn open_peer_port(&self) -> Option<Finding> {
-        let (cluster, members) = (self.cluster(), self.node.options.peers.members_without_proof());
+        let (cluster, members) = (self.cluster(), self.node.resources.peers.members_without_proof());
         let name = |id: &MemberId| match cluster.member(*id).filter(|member| !member.name.is_empty()) {
             Some(member) => member.name.clone(),
             None => id.to_string(),

@@ -283,12 +283,6 @@ impl Handle {
         Ok(response)
     }
 
-    /// Lowers the size from which a revision counts as large, for simulations.
-    #[doc(hidden)]
-    pub fn limit_revision_bytes(&self, bytes: usize) {
-        self.node.state.store.limit_revision_bytes(bytes);
-    }
-
     /// Compacts the history. With `physical`, returns after this member has removed it from the store. Needs root.
     pub async fn compact(
         &self,

@@ -47,7 +47,7 @@ impl Handle {
         /// Leases then take about a sixteenth of the memory.
         const MEMORY_BYTES_PER_LEASE: u64 = 4096;
         let auth = self.auth();
-        let leases_max = || self.node.options.environment.memory_bytes() / MEMORY_BYTES_PER_LEASE;
+        let leases_max = || self.node.resources.memory_bytes / MEMORY_BYTES_PER_LEASE;
         let is_crowded = auth.is_enabled() && self.lessor().lock().len() as u64 >= leases_max();
         if is_crowded && auth.writable(&caller.username).is_empty() {
             return Err(Rejection::PermissionDenied.into());
@@ -104,7 +104,7 @@ impl Handle {
         let Some((leader, (batches, pace))) = leader.zip(batches) else {
             return alone().await;
         };
-        let peers = node.options.peers.clone();
+        let peers = node.resources.peers.clone();
         let send =
             async move |batch: Vec<LeaseId>| peers.keep_alives(leader, &batch).await.unwrap_or_default();
         let mut batched = std::pin::pin!(batches.renew(ids, pace, send));
@@ -140,7 +140,7 @@ impl Handle {
         let ttls = self
             .forward_to_leader(
                 || self.keep_alives_as_leader(ids),
-                |leader| self.hedge(move || self.node.options.peers.keep_alives(leader, ids)),
+                |leader| self.hedge(move || self.node.resources.peers.keep_alives(leader, ids)),
             )
             .await?;
         match ttls.is_empty() && !ids.is_empty() {
@@ -172,7 +172,7 @@ impl Handle {
         let response = self
             .forward_to_leader(
                 || self.time_to_live_as_leader(request),
-                |leader| self.hedge(move || self.node.options.peers.time_to_live(leader, request)),
+                |leader| self.hedge(move || self.node.resources.peers.time_to_live(leader, request)),
             )
             .await?;
         if with_keys && self.auth().is_enabled() {
@@ -311,13 +311,13 @@ impl Handle {
         })
     }
 
-    /// Says whether clients can reach this member. Until they can, a sole voter lets no lease expire.
+    /// Says that clients can reach this member. Until they can, a sole voter lets no lease expire.
     #[doc(hidden)]
-    pub fn set_open_to_clients(&self, is_open: bool) {
+    pub fn open_to_clients(&self) {
         self.node
             .notifiers
             .is_closed_to_clients
-            .store(!is_open, std::sync::atomic::Ordering::Relaxed);
+            .store(false, std::sync::atomic::Ordering::Relaxed);
         self.node.wakeups.leases.wake();
     }
 

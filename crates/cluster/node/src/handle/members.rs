@@ -99,7 +99,7 @@ impl Handle {
             .forward_to_leader(
                 || self.member_promote_as_leader(id),
                 |leader| {
-                    let promoted = self.node.options.peers.promote(leader, id, token.clone());
+                    let promoted = self.node.resources.peers.promote(leader, id, token.clone());
                     async move {
                         let members = promoted.await?;
                         let member = members.iter().find(|member| member.id == id.0).cloned();
@@ -187,7 +187,7 @@ impl Handle {
         // Only the difference matters: this `now` is later than any connection can be old.
         let now = Duration::from_secs(u64::from(u32::MAX));
         let active_since = |member: MemberId| {
-            let connected = self.node.options.peers.connected_for(member)?;
+            let connected = self.node.resources.peers.connected_for(member)?;
             Some(now.saturating_sub(connected))
         };
         let quorum = QuorumCheck {

@@ -75,13 +75,7 @@ impl Handle {
 
     /// Waits until the node has stopped and returns the reason: `Ok` after [`Handle::stop`] or after this member was
     /// removed from the cluster, otherwise the error. After an error the process should exit.
-    pub async fn stopped(&self) -> Result<()> {
-        Ok(self.stopped_keeping_cause().await?)
-    }
-
-    /// Like [`Handle::stopped`], but the error has its cause.
-    #[doc(hidden)]
-    pub async fn stopped_keeping_cause(&self) -> Result<(), startup::Fault> {
+    pub async fn stopped(&self) -> Result<(), startup::Fault> {
         let mut stopped = self.node.notifiers.stopped.subscribe();
         match stopped.wait_for(Option::is_some).await {
             Ok(reason) => reason.clone().unwrap_or(Ok(())),
@@ -273,7 +267,7 @@ impl Handle {
 
     /// Returns the tokens known to this member. Use [`Handle::identify`] to verify one.
     pub fn tokens(&self) -> &Arc<Tokens> {
-        &self.node.options.tokens
+        &self.node.resources.tokens
     }
 
     /// Returns the root user, for requests of the server itself (health checks, lock service).
@@ -306,15 +300,6 @@ impl Handle {
     /// Returns the raft engine, for messages and snapshots received from other members.
     pub fn raft(&self) -> &raft_engine::Handle {
         &self.node.engine
-    }
-
-    /// Starts to retain the log for followers that return, as far as the disk has room. This is part of the start, and
-    /// not of [`Options`](crate::Options) only because that struct cannot grow. The first call counts.
-    #[doc(hidden)]
-    pub fn retain_log(&self, measure_disk: impl Fn() -> crate::DiskSpace + Send + Sync + 'static) {
-        if self.node.log_disk.set(Box::new(measure_disk)).is_ok() {
-            self.node.wakeups.log_retention.wake();
-        }
     }
 
     /// Returns a handle that does not keep the node alive.

@@ -25,7 +25,7 @@ impl Handle {
     /// Returns whether the quorum would depend on a new voter, and the voters that are up can wait for its first contact.
     #[seeded_bug(PendingVoterBug::CountsAtOnce, return false)]
     pub(super) async fn new_voter_must_wait(&self) -> bool {
-        let (cluster, own, peers) = (self.cluster(), self.member_id(), &*self.node.options.peers);
+        let (cluster, own, peers) = (self.cluster(), self.member_id(), &*self.node.resources.peers);
         let is_up = |voter: &&Member| voter.id == own || peers.connected_for(voter.id).is_some();
         let up = Vec::from_iter(cluster.voters().filter(is_up).cloned());
         if cluster.keeps_quorum_with_new_voter(up.len()) {
@@ -55,7 +55,7 @@ impl Handle {
 }
 
 /// Adds each pending voter that is in contact with this member, while it leads.
-#[seeded_bug(PendingVoterBug::AddedWithoutContact, node.options.peers.has_contact(voter.id) => true)]
+#[seeded_bug(PendingVoterBug::AddedWithoutContact, node.resources.peers.has_contact(voter.id) => true)]
 #[seeded_bug(PendingVoterBug::NeverAdded, node.leads() => false)]
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let handle = Handle { node: node.clone() };
@@ -72,7 +72,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         }
         for voter in node.state.cluster().pending_voters() {
             if node.leads()
-                && node.options.peers.has_contact(voter.id)
+                && node.resources.peers.has_contact(voter.id)
                 && let Err(error) = handle.add_pending_voter(voter.id).await
             {
                 tracing::warn!(member = %voter.id, %error, "cannot add the new voter yet; will retry");

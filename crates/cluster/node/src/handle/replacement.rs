@@ -161,7 +161,7 @@ impl MemberReplacer {
             self.replicas.lock().retain(|id| cluster.member(*id).is_some());
             self.standbys.lock().retain(|id| cluster.member(*id).is_some());
             for learner in cluster.learners().filter(|_| !handle.is_learner()) {
-                let names = handle.node.options.peers.capabilities(learner.id);
+                let names = handle.node.resources.peers.capabilities(learner.id);
                 if let Ok(Some(names)) = tokio::time::timeout(REPLICA_INTERVAL, names).await {
                     match names.iter().any(|name| name == REPLICA) {
                         true => self.replicas.lock().insert(learner.id),
@@ -237,7 +237,7 @@ impl Observations {
     fn health(&self, handle: &Handle, peer: &PeerStatus) -> Health {
         let id = MemberId(peer.id);
         let keeps_up = peer.replication == Some(Replication::Replicate) && peer.matched >= self.expected;
-        match handle.node.options.peers.connected_for(id) {
+        match handle.node.resources.peers.connected_for(id) {
             _ if id == handle.member_id() => Health::Healthy,
             Some(time) if time >= HEALTH_INTERVAL && keeps_up => Health::Healthy,
             Some(_) => Health::CatchingUp,

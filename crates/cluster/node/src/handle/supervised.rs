@@ -75,7 +75,7 @@ impl Node for WeakHandle {
     }
 
     fn is_connected(&self, member: MemberId) -> bool {
-        let connected = |handle: Handle| handle.node.options.peers.connected_for(member);
+        let connected = |handle: Handle| handle.node.resources.peers.connected_for(member);
         self.upgrade().and_then(connected).is_some()
     }
 

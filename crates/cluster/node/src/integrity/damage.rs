@@ -7,7 +7,6 @@ use startup::repair::{Damage, Part};
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 use storage::Backend;
 use support::member_dir;
 
@@ -50,14 +49,16 @@ impl Shared {
     /// Returns an unused path in a directory that each start empties.
     pub(super) fn scratch(&self, purpose: &str) -> PathBuf {
         let number = self.integrity.next_scratch.fetch_add(1, Ordering::Relaxed);
-        member_dir::join(&self.options.data_dir, member_dir::SNAPSHOTS).join(format!("{purpose}-{number}"))
+        member_dir::join(&self.resources.data_dir, member_dir::SNAPSHOTS).join(format!("{purpose}-{number}"))
     }
 }
 
 impl Handle {
-    /// Starts to verify all files regularly, with `interval` between two passes. Later calls have no effect.
-    pub fn start_verification(&self, interval: Duration) {
-        if self.node.integrity.interval.set(interval).is_ok() {
+    /// Begins the regular verification of all files, if the options ask for it. Later calls have no effect.
+    pub fn start_verification(&self) {
+        if let Some(interval) = self.node.options.verify_files_interval
+            && !self.node.integrity.is_verifying.swap(true, Ordering::Relaxed)
+        {
             self.node.integrity.metrics.interval.set(interval.as_secs_f64());
             self.node.wakeups.verification.wake();
         }

@@ -23,8 +23,8 @@ const FIRST_WAIT_MAX: Duration = Duration::from_secs(10 * 60);
 pub struct CorruptionChecks {
     /// Interval of comparisons of all data; `None` to disable them.
     pub periodic: Option<Duration>,
-    /// Interval of comparisons of the hashes computed by compactions; `None` to disable them. Needs `compaction_hash`
-    /// in the options.
+    /// Interval of comparisons of the hashes computed by compactions; `None` to disable them. Needs
+    /// [`mvcc::Options::compaction_hash`].
     pub compactions: Option<Duration>,
 }
 
@@ -52,8 +52,10 @@ impl Handle {
         Ok(differing_from(&self.node, own).await)
     }
 
-    /// Starts the periodic checks, which run while this member is leader. Must be called within a tokio runtime.
-    pub fn start_corruption_checks(&self, checks: CorruptionChecks) {
+    /// Begins the periodic checks of the options, which run while this member is leader. Call after the initial check,
+    /// within a tokio runtime.
+    pub fn start_corruption_checks(&self) {
+        let checks = self.node.options.corruption_checks;
         if let Some(interval) = checks.periodic {
             tokio::spawn(repeat(self.node.clone(), interval, async |node, _: &mut ()| {
                 if let Err(error) = check_current_revision(node).await {
@@ -108,7 +110,7 @@ async fn peer_hashes(node: &NodeInner, revision: Revision) -> Vec<(MemberId, Opt
     let cluster = node.state.cluster();
     let mut responses = Vec::new();
     for member in cluster.members().filter(|member| member.id != node.member) {
-        let request = node.options.peers.hash_kv(member.id, revision);
+        let request = node.resources.peers.hash_kv(member.id, revision);
         let response = match tokio::time::timeout(PEER_TIMEOUT, request).await {
             Ok(Ok(response)) => Some(response),
             Ok(Err(error)) => {

@@ -68,7 +68,7 @@ impl Monitor {
                 .voters()
                 .filter(|voter| voter.id != node.member && !voter.client_urls.is_empty())
         };
-        let is_up = |id| node.options.peers.connected_for(id).is_some();
+        let is_up = |id| node.resources.peers.connected_for(id).is_some();
         let all = cluster.voters().count();
         let mut up = others().filter(|voter| is_up(voter.id)).count();
         // A connected member may be paused, far behind, or have a hanging disk.
@@ -109,7 +109,7 @@ impl Monitor {
     /// one would never catch up.
     fn hand_over(&mut self, now: Duration) {
         let (node, cluster) = (&self.node, self.node.state.cluster());
-        let is_up = |id| id == node.member || node.options.peers.connected_for(id).is_some();
+        let is_up = |id| id == node.member || node.resources.peers.connected_for(id).is_some();
         let up = cluster.voters().filter(|voter| is_up(voter.id)).count();
         if let Some(successor) = node.engine.health().successor
             && up > cluster.voters().count() / 2 + 1
@@ -153,7 +153,7 @@ impl Job for Monitor {
         let corrupt = |part: Part| node.integrity.metrics.corrupt.with_label_values(&[part.name()]);
         corrupt(Part::Store).set(i64::from(node.store_damage().is_some()));
         corrupt(Part::Log).set(i64::from(node.integrity.log.lock().is_some()));
-        let connected_for = |member| node.options.peers.connected_for(member);
+        let connected_for = |member| node.resources.peers.connected_for(member);
         node.integrity
             .turns
             .lock()

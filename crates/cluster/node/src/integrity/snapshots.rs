@@ -74,7 +74,7 @@ impl Job for SnapshotSender {
             });
             match prepared {
                 Ok(checkpoint) => node
-                    .options
+                    .resources
                     .transport
                     .send_snapshot(*to, message.clone(), checkpoint),
                 // The engine counts a dropped checkpoint as a failed transfer.
@@ -98,10 +98,11 @@ impl Shared {
         snapshot.needs_rows = needs_rows(&*snapshot.store, engine);
         let needs_verification = snapshot.store.checkpoint_verifier().is_some();
         if !needs_verification && !snapshot.needs_rows {
-            return self
-                .options
-                .transport
-                .send_snapshot(snapshot.to, snapshot.message, snapshot.checkpoint);
+            return self.resources.transport.send_snapshot(
+                snapshot.to,
+                snapshot.message,
+                snapshot.checkpoint,
+            );
         }
         self.integrity.outgoing.lock().push(snapshot);
         self.wakeups.snapshots.wake();
@@ -126,7 +127,7 @@ impl Shared {
     fn open_linked(&self, dir: &Path, purpose: &str) -> storage::Result<(Checkpoint, Arc<dyn Backend>)> {
         let links = Checkpoint::new(self.scratch(purpose), 0, 0);
         link_tree(dir, links.path()).map_err(|error| storage::Error::Engine(error.to_string()))?;
-        let store = (self.options.open_store)(links.path())?;
+        let store = (self.resources.open_store)(links.path())?;
         Ok((links, store))
     }
 
@@ -158,14 +159,14 @@ impl Shared {
         if let (Some(own), Some(sent)) = (own.name(), identify(dir))
             && own != sent
             // The files of an engine that an embedding program opens by itself can look like those of any other.
-            && let Ok(Some(store)) = startup::data_dir::current_store(&self.options.data_dir)
+            && let Ok(Some(store)) = startup::data_dir::current_store(&self.resources.data_dir)
             && identify(&store).as_deref() == Some(own)
         {
             return Err(storage::Error::Engine(format!(
                 "it has the files of {sent}, but this member runs {own}; if this repeats, upgrade the sender"
             )));
         }
-        self.until_stop(|pace| startup::engines::import(dir, &self.options.open_store, pace))?;
+        self.until_stop(|pace| startup::engines::import(dir, &self.resources.open_store, pace))?;
         if let Some(verify) = own.checkpoint_verifier() {
             return self.at_full_speed(|pace| verify(&engine_files(dir), pace));
         }

@@ -6,9 +6,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use raft_engine::Checkpoint;
 use startup::repair::Damage;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
 use storage::Backend;
 use tokio::sync::watch;
 
@@ -20,8 +19,8 @@ pub(crate) struct Integrity {
     /// Set when the member should stop for a repair.
     pub(super) needs_repair: watch::Sender<Option<Damage>>,
     pub turns: Mutex<Turns>,
-    /// Time between two verifications. None runs before it is set.
-    pub(super) interval: OnceLock<Duration>,
+    /// Whether the regular verification has begun.
+    pub(super) is_verifying: AtomicBool,
     pub log_reader: OnceLock<wal::Reader>,
     /// Snapshots whose receivers are to be asked for their format, and those to be verified.
     pub(super) unasked: Mutex<Vec<Outgoing>>,
@@ -37,7 +36,7 @@ impl Integrity {
             log: Mutex::default(),
             needs_repair: watch::Sender::new(None),
             turns: Mutex::default(),
-            interval: OnceLock::new(),
+            is_verifying: AtomicBool::new(false),
             log_reader: OnceLock::new(),
             unasked: Mutex::default(),
             outgoing: Mutex::default(),

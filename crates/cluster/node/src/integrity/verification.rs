@@ -6,6 +6,7 @@ use crate::state::shared::Shared;
 use seeded_bugs::seeded_bug;
 use startup::repair::Part;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use storage::{Pace, Verified};
 
@@ -82,11 +83,12 @@ impl Job for Verification {
     #[seeded_bug(IntegrityBug::LogNotVerified, self.report(Part::Log, self.verify_log(pace)) => true)]
     fn turn(&mut self, now: Duration) -> Duration {
         let node = self.node.clone();
-        let Some(&interval) = node.integrity.interval.get() else {
+        let has_begun = node.integrity.is_verifying.load(Ordering::Relaxed);
+        let Some(interval) = node.options.verify_files_interval.filter(|_| has_begun) else {
             return NEVER;
         };
         // Members that start together must not find their damage, and stop, at the same moment.
-        let share = || 50 + (node.options.environment.random() as u64 % 51) as u32;
+        let share = || 50 + (node.resources.environment.random() as u64 % 51) as u32;
         let due = *self
             .due
             .get_or_insert_with(|| now + interval.min(FIRST_WAIT_MAX) * share() / 100);

@@ -56,7 +56,7 @@ impl CompactWhenFull {
         store.measure_live_size(&|| node.is_stopping())?;
         let quota = node.quota.bytes().unwrap_or(u64::MAX);
         if now >= self.disk.1 {
-            let free = history.free_bytes.get().and_then(|measure| measure());
+            let free = (node.resources.store_free_bytes)();
             let own = node.store.backend().sizes()?.disk;
             self.disk = (free.map(|free| free.saturating_add(own)), now + NEAR_INTERVAL);
             let (live, history_bytes) = store.live_and_history_size().unwrap_or_default();
@@ -106,7 +106,7 @@ impl CompactWhenFull {
         }
     }
 
-    #[seeded_bug(CompactionBug::CompactsBesideEtcd, node.options.peers.has_etcd_members() => false)]
+    #[seeded_bug(CompactionBug::CompactsBesideEtcd, node.resources.peers.has_etcd_members() => false)]
     fn compact(&mut self, now: Duration) -> mvcc::Result<()> {
         let node = self.node.clone();
         let store = &node.state.store;
@@ -117,7 +117,7 @@ impl CompactWhenFull {
         let is_awaited = |(target, at)| compacted < target && now < at + PROPOSAL_TIMEOUT;
         if compacted > finished
             || self.proposed.is_some_and(is_awaited)
-            || node.options.peers.has_etcd_members()
+            || node.resources.peers.has_etcd_members()
         {
             return Ok(());
         }
@@ -197,7 +197,7 @@ impl CompactWhenFull {
 
 impl Job for CompactWhenFull {
     fn turn(&mut self, now: Duration) -> Duration {
-        if !self.node.history.is_enabled() {
+        if !self.node.options.compact_when_full {
             return NEVER;
         }
         if now >= self.retry_at

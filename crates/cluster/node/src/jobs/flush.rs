@@ -40,8 +40,8 @@ impl Job for Flush {
     fn turn(&mut self, now: Duration) -> Duration {
         let node = &self.node;
         let has_replaced = node.store.remove_replaced(now);
-        node.options.tokens.remove_expired(now);
-        if let Some(evicted) = node.options.tokens.take_evictions() {
+        node.resources.tokens.remove_expired(now);
+        if let Some(evicted) = node.resources.tokens.take_evictions() {
             tracing::warn!(
                 user = ?evicted.user,
                 evicted = evicted.tokens,

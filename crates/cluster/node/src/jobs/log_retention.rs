@@ -24,10 +24,10 @@ impl LogRetention {
 impl Job for LogRetention {
     fn turn(&mut self, now: Duration) -> Duration {
         let node = &self.node;
-        let (Some(measure), Some(log)) = (node.log_disk.get(), node.integrity.log_reader.get()) else {
+        let (Some(measure), Some(log)) = (&node.resources.log_disk, node.integrity.log_reader.get()) else {
             return NEVER;
         };
-        let entries = node.options.snapshot_catchup_entries;
+        let entries = node.options.raft.log_retain_entries;
         let may_serve_followers = node.state.cluster().members().count() > 1 && !node.is_learner();
         let limit = (may_serve_followers && entries >= DEFAULT_CATCH_UP_ENTRIES).then(|| {
             let store_bytes = node.state.store.sizes().in_use;

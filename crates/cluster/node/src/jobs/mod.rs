@@ -112,11 +112,13 @@ pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
         ScheduledJob::new("log-retention", &wakeups.log_retention, retention),
         ScheduledJob::new("history-limit", &wakeups.compact_when_full, when_full),
     ];
-    if node.options.quota_bytes.is_some() || node.options.space.alarm_clear_delay.is_some() {
+    if node.options.may_have_quota() || node.options.space.alarm_clear_delay.is_some() {
         let job = no_space_alarm::NoSpaceAlarm::new(node.clone());
         jobs.push(ScheduledJob::new("no-space-alarm", &wakeups.no_space, job));
     }
-    if let (Some(_), Some(percent)) = (node.options.quota_bytes, node.options.space.warning_percent) {
+    if node.options.may_have_quota()
+        && let Some(percent) = node.options.space.warning_percent
+    {
         let job = space_warning::SpaceWarning::new(shared.clone(), percent);
         jobs.push(ScheduledJob::new("space-warning", &wakeups.space_warning, job));
     }

@@ -97,14 +97,14 @@ impl NoSpaceAlarm {
     }
 
     /// Proposes the next compaction of a full store, if an API server is waiting for one.
-    #[seeded_bug(GuestBug::CompactsBesideEtcd, node.options.peers.has_etcd_members() => false)]
+    #[seeded_bug(GuestBug::CompactsBesideEtcd, node.resources.peers.has_etcd_members() => false)]
     fn compact(&self) {
         let node = &self.node;
         let (Some(quota), Ok(voter)) = (node.quota.bytes(), node.as_voter()) else {
             return;
         };
         // etcd discards no history by itself, and its quota may be larger.
-        if node.options.peers.has_etcd_members() {
+        if node.resources.peers.has_etcd_members() {
             return;
         }
         let is_stopping = || node.is_stopping();
@@ -142,7 +142,7 @@ impl NoSpaceAlarm {
             // A member that was removed or demoted cannot clear its alarm any more. A learner that runs etcd would raise it again.
             let is_orphan = cluster
                 .member(member)
-                .is_none_or(|owner| owner.is_learner && !node.options.peers.has_etcd_members());
+                .is_none_or(|owner| owner.is_learner && !node.resources.peers.has_etcd_members());
             if member != node.member && !(node.leads() && is_orphan) {
                 continue;
             }
@@ -183,7 +183,7 @@ impl Job for NoSpaceAlarm {
         }
         let is_full = self.node.state.alarms().no_space();
         // With compact-when-full, history doesn't keep the alarm active, and that job spares recent deletions.
-        if is_full && !self.node.history.is_enabled() {
+        if is_full && !self.node.options.compact_when_full {
             self.compact();
         }
         if is_full || is_requested {

@@ -47,7 +47,7 @@ impl Schedule {
 
 /// Returns what to do about a store that fills up.
 pub(super) fn advice(node: &Shared) -> &'static str {
-    match node.history.is_enabled() {
+    match node.options.compact_when_full {
         true => "delete keys, or raise quota-backend-bytes",
         false => {
             "if old revisions take the space, set compact-when-full on all members; otherwise delete keys, or raise quota-backend-bytes"

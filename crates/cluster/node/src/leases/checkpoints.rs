@@ -47,7 +47,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 #[seeded_bug(LongLeaseBug::NoCheckpoints, return None)]
 async fn propose(node: &NodeInner) -> Option<usize> {
     let is_supported =
-        apply::stores_checkpoints(&node.state.cluster()) && !node.options.peers.has_etcd_members();
+        apply::stores_checkpoints(&node.state.cluster()) && !node.resources.peers.has_etcd_members();
     let term = node.leadership.leading_term().filter(|_| is_supported)?;
     let applied = node.applied_index.get().0;
     let checkpoint = {

@@ -30,7 +30,7 @@ impl NodeInner {
         }
         let send = |leases: &[(LeaseId, Duration)]| {
             let leases = leases.to_vec();
-            self.options
+            self.resources
                 .peers
                 .hand_over_leases(successor, Handover { term, leases })
         };
@@ -92,7 +92,7 @@ impl Shared {
     }
 
     fn lease_times_path(&self) -> PathBuf {
-        member_dir::join(&self.options.data_dir, member_dir::LEASE_TIMES)
+        member_dir::join(&self.resources.data_dir, member_dir::LEASE_TIMES)
     }
 }
 

@@ -18,6 +18,7 @@ use raft_engine::ConfChange;
 use seeded_bugs::seeded_bug;
 use startup::Fault;
 use startup::data_dir::{AcceptedLoss, awaits_raise};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::{error, warn};
@@ -44,20 +45,19 @@ impl Loss {
     #[seeded_bug(RecoveryBug::LossAcceptedUnasked, options.accepted_log_loss >= index => true)]
     pub(super) fn find(
         options: &Options,
+        data_dir: &Path,
         (wal, recovered): (&Wal, &Recovered),
         store: &mvcc::View,
     ) -> Result<Option<Loss>, Fault> {
         let last = recovered.entries.last().map(|entry| (entry.term, entry.index));
         let last = last.unwrap_or((recovered.marker.term, recovered.marker.index));
         if let Some(lost) = wal.lost_tail().filter(|lost| lost.last > last) {
-            let earlier = AcceptedLoss::load(&options.data_dir).map_err(fault("accepted loss"))?;
+            let earlier = AcceptedLoss::load(data_dir).map_err(fault("accepted loss"))?;
             let index = AcceptedLoss::flag_for(earlier, lost.last).max(last.1);
             let is_accepted = options.accepted_log_loss >= index;
             if is_accepted {
                 let accepted = AcceptedLoss::new(earlier, lost.last, options.accepted_log_loss);
-                accepted
-                    .store(&options.data_dir)
-                    .map_err(fault("accepted loss"))?;
+                accepted.store(data_dir).map_err(fault("accepted loss"))?;
             }
             return Ok(Some(Loss::Log { index, is_accepted }));
         }
@@ -133,7 +133,7 @@ async fn wait_for_operator(node: &NodeInner, index: u64) {
     loop {
         if node.leader().is_none() {
             let mut silent = others();
-            silent.retain(|id| node.options.peers.connected_for(*id).is_none());
+            silent.retain(|id| node.resources.peers.connected_for(*id).is_none());
             let silent: Vec<String> = silent.iter().map(MemberId::to_string).collect();
             error!(
                 silent_voters = silent.join(","),
@@ -159,7 +159,7 @@ pub(crate) enum Support {
 
 impl Support {
     pub(crate) async fn ask(node: &NodeInner) -> Support {
-        let (cluster, peers) = (node.state.cluster(), &node.options.peers);
+        let (cluster, peers) = (node.state.cluster(), &node.resources.peers);
         let (mut voters, mut silent) = (0, 0);
         for member in cluster.members() {
             if member.id != node.member {
@@ -189,7 +189,7 @@ impl Support {
         let raise = Raise {
             has_unknown_past,
             has_unknown_member: self != Support::All,
-            ..raise_now(&*node.options.environment)
+            ..raise_now(&*node.resources.environment)
         };
         match self {
             Support::All | Support::Quorum => {

@@ -98,10 +98,10 @@ impl NodeInner {
         let transferee = cluster
             .voters()
             .filter(|voter| voter.id != self.member)
-            .filter_map(|voter| Some((self.options.peers.connected_for(voter.id)?, voter.id)))
+            .filter_map(|voter| Some((self.resources.peers.connected_for(voter.id)?, voter.id)))
             .max();
         let fittest = self.engine.health().successor.map(MemberId);
-        let fittest = fittest.filter(|id| self.options.peers.connected_for(*id).is_some());
+        let fittest = fittest.filter(|id| self.resources.peers.connected_for(*id).is_some());
         let Some(transferee) = fittest.or(transferee.map(|(_, id)| id)) else {
             return;
         };
@@ -123,7 +123,7 @@ impl NodeInner {
 
     /// Resolves when `member` is no longer connected.
     async fn disconnection(&self, member: MemberId) {
-        while self.options.peers.connected_for(member).is_some() {
+        while self.resources.peers.connected_for(member).is_some() {
             tokio::time::sleep(self.options.heartbeat / 4).await;
         }
     }

@@ -4,7 +4,7 @@ use super::start::assemble;
 use crate::error::error_chain;
 use crate::jobs::ScheduledJob;
 use crate::state::inner::NodeInner;
-use crate::{Handle, Options, Result, jobs};
+use crate::{Handle, Options, Resources, Result, jobs};
 use startup::Fault;
 use std::sync::Arc;
 
@@ -19,14 +19,11 @@ pub struct SingleThreadedNode {
 
 impl Handle {
     /// Like [`Handle::start`], but starts only tasks, no threads.
-    pub fn start_single_threaded(options: Options) -> Result<(Handle, SingleThreadedNode)> {
-        Ok(Handle::launch_single_threaded(options)?)
-    }
-
-    /// Like [`Handle::start_single_threaded`], but the error has its cause.
-    #[doc(hidden)]
-    pub fn launch_single_threaded(options: Options) -> Result<(Handle, SingleThreadedNode), Fault> {
-        let (shared, engine) = assemble(options)?;
+    pub fn start_single_threaded(
+        options: Options,
+        resources: Resources,
+    ) -> Result<(Handle, SingleThreadedNode), Fault> {
+        let (shared, engine) = assemble(options, resources)?;
         let engine = raft_engine::SingleThreadedEngine::start(engine).map_err(error_chain)?;
         let node = Arc::new(NodeInner::new(shared, engine.handle(), true));
         node.start_tasks()?;

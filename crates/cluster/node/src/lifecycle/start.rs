@@ -15,7 +15,7 @@ use crate::state::shared::Shared;
 use crate::store::ActiveStore;
 use crate::store::data_dir::DataDir;
 use crate::store::held_writes::HeldWrites;
-use crate::{AppliedEntry, Bootstrap, Handle, Options, Result, jobs, tasks};
+use crate::{AppliedEntry, Bootstrap, Handle, Options, Resources, Result, jobs, tasks};
 use apply::StateMachine;
 use membership::{Change, Member};
 use model::{ClusterId, LogIndex, MemberEvent, MemberId, Term};
@@ -25,9 +25,6 @@ use raft_engine::consensus::HardState;
 use startup::Fault;
 use std::sync::Arc;
 use wal::{Metadata, Recovered, SnapshotMarker, Wal};
-
-/// Maximum size in bytes of the applied entries kept for followers that lag, in memory and in the log that a start reads.
-const RETAINED_BYTES_MAX: u64 = 32 << 20;
 
 /// The opened WAL, and how this member joins the cluster.
 struct RaftLog {
@@ -39,37 +36,49 @@ struct RaftLog {
 }
 
 /// Opens the data directory and creates everything that a node needs before its raft engine starts.
-pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::EngineParts), Fault> {
-    let data_dir = DataDir::prepare(&options.data_dir).map_err(fault("data directory"))?;
-    let mut log = open_log(&options, &data_dir)?;
-    let events = Events::new(&options.environment);
+pub(crate) fn assemble(
+    mut options: Options,
+    resources: Resources,
+) -> Result<(Arc<Shared>, raft_engine::EngineParts), Fault> {
+    options.fit_memory(resources.memory_bytes);
+    let data_dir = DataDir::prepare(&resources.data_dir).map_err(fault("data directory"))?;
+    let mut log = open_log(&options, &resources, &data_dir)?;
+    if let Some(measure) = &resources.log_disk
+        && measure().is_nearly_full()
+    {
+        options.raft.kept_segments = 0;
+    }
+    let events = Events::new(&resources);
     if let Some(tail) = &log.recovered.torn_tail {
         let what = tail.reason.to_string();
         events.record(MemberEvent::TornWrite { what });
     }
     let store = data_dir.store().map_err(fault("data directory"))?;
-    let backend = (options.open_store)(&store).map_err(fault("store"))?;
+    let backend = (resources.open_store)(&store).map_err(fault("store"))?;
     let held = Arc::new(HeldWrites::default());
-    let machine = StateMachine::open(held.wrap(backend.clone()), machine_options(&options, log.cluster))
-        .map_err(error_chain)?
-        .with_bounded_memory();
-    // A piece of a large request is copied several times on its way to the disk. The default size suits 1 GiB.
-    let memory = options.environment.memory_bytes();
-    if memory < 1 << 30 {
-        machine
-            .applied_state()
-            .store
-            .limit_revision_bytes(memory as usize / 128);
+    let machine = StateMachine::open(
+        held.wrap(backend.clone()),
+        machine_options(&options, &resources, log.cluster),
+    )
+    .map_err(error_chain)?
+    .with_bounded_memory();
+    if let Some(bytes) = options.revision_bytes(resources.memory_bytes) {
+        machine.applied_state().store.limit_revision_bytes(bytes);
     }
     log.rewind_to(&machine)?;
-    if options.force_new_cluster {
-        token_file::discard(&options.data_dir).map_err(fault("saved auth tokens"))?;
-        log = log.force_new_cluster(&options, &data_dir, &machine)?;
+    if resources.force_new_cluster {
+        token_file::discard(&resources.data_dir).map_err(fault("saved auth tokens"))?;
+        log = log.force_new_cluster(&options, &resources, &data_dir, &machine)?;
         events.record(MemberEvent::ForcedNewCluster);
         log.rewind_to(&machine)?;
     }
     let state = machine.applied_state().clone();
-    let loss = Loss::find(&options, (&log.wal, &log.recovered), &state.store.view())?;
+    let loss = Loss::find(
+        &options,
+        &resources.data_dir,
+        (&log.wal, &log.recovered),
+        &state.store.view(),
+    )?;
     if matches!(
         loss,
         Some(Loss::Log {
@@ -77,12 +86,23 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
             ..
         })
     ) {
-        token_file::discard(&options.data_dir).map_err(fault("saved auth tokens"))?;
+        token_file::discard(&resources.data_dir).map_err(fault("saved auth tokens"))?;
     }
-    archive_recovered(&options, &log.recovered, &machine);
+    archive_recovered(&resources, &log.recovered, &machine);
+    resources
+        .tokens
+        .passwords()
+        .set_capacity(options.password_cache_size);
     let store = ActiveStore::new(backend, held);
-    let mut node =
-        Shared::new(options, (log.member, log.cluster), state, store, events).map_err(fault("metrics"))?;
+    let mut node = Shared::new(
+        options,
+        resources,
+        (log.member, log.cluster),
+        state,
+        store,
+        events,
+    )
+    .map_err(fault("metrics"))?;
     node.loss = loss;
     node.load_lease_times(machine.applied().index.0);
     token_file::load(&node, machine.applied().index, &log.recovered.entries);
@@ -101,7 +121,7 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
         recovered: Some(log.recovered),
         machine: Box::new(state_machine),
         transport: Arc::new(VerifyingTransport {
-            inner: node.options.transport.clone(),
+            inner: node.resources.transport.clone(),
             node: Arc::downgrade(&node),
         }),
     };
@@ -111,24 +131,10 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
 impl Handle {
     /// Opens or creates the data directory, starts all threads and returns without waiting for a leader. Reads from
     /// disk. Must be called within a tokio runtime with time enabled, which runs the node's tasks and must outlive it.
-    pub fn start(options: Options) -> Result<Handle> {
-        Ok(Handle::launch(options, false)?)
-    }
-
-    /// Like [`Handle::start`], but never raises the cluster version, so that the etcd which wrote the data can return.
-    /// Unlike `keep_cluster_version`, this holds back neither the store's format nor capabilities.
-    pub fn start_keeping_etcd_version(options: Options) -> Result<Handle> {
-        Ok(Handle::launch(options, true)?)
-    }
-
-    /// Like [`Handle::start`] or [`Handle::start_keeping_etcd_version`], but the error has its cause.
-    #[doc(hidden)]
-    pub fn launch(options: Options, keeps_etcd_version: bool) -> Result<Handle, Fault> {
-        let (shared, engine) = assemble(options)?;
+    pub fn start(options: Options, resources: Resources) -> Result<Handle, Fault> {
+        let (shared, engine) = assemble(options, resources)?;
         let engine = Engine::start(engine).map_err(error_chain)?;
-        let mut node = NodeInner::new(shared, engine, false);
-        node.keeps_etcd_version |= keeps_etcd_version;
-        let node = Arc::new(node);
+        let node = Arc::new(NodeInner::new(shared, engine, false));
         if let Err(error) = node.start_jobs().and_then(|()| node.start_tasks()) {
             node.stop_background();
             node.engine.stop();
@@ -155,7 +161,7 @@ impl NodeInner {
     /// Starts the tasks, and adds the metrics that are read from the running node.
     pub(crate) fn start_tasks(self: &Arc<Self>) -> Result<(), Fault> {
         let collector = NodeCollector::new(self).map_err(fault("metrics"))?;
-        self.options
+        self.resources
             .registry
             .register(Box::new(collector))
             .map_err(fault("metrics"))?;
@@ -196,6 +202,7 @@ impl RaftLog {
     fn force_new_cluster(
         mut self,
         options: &Options,
+        resources: &Resources,
         data_dir: &DataDir,
         machine: &StateMachine,
     ) -> Result<RaftLog, Fault> {
@@ -204,9 +211,9 @@ impl RaftLog {
                 "--force-new-cluster needs a data directory with data; mount the data volume, or remove the flag",
             ));
         }
-        let promotion = startup::Promotion::load(&options.data_dir).map_err(fault("promotion"))?;
-        let requested = startup::data_dir::handoff::requested_force(&options.data_dir)?;
-        let mut raise = raise_now(&*options.environment);
+        let promotion = startup::Promotion::load(&resources.data_dir).map_err(fault("promotion"))?;
+        let requested = startup::data_dir::handoff::requested_force(&resources.data_dir)?;
+        let mut raise = raise_now(&*resources.environment);
         raise.lowest = raise.lowest.max(requested.unwrap_or_default());
         raise.has_unknown_past = self
             .recovered
@@ -226,14 +233,14 @@ impl RaftLog {
         )?;
         // Releases the lock on the WAL.
         drop(self);
-        open_log(options, data_dir)
+        open_log(options, resources, data_dir)
     }
 }
 
-fn open_log(options: &Options, data_dir: &DataDir) -> Result<RaftLog, Fault> {
-    let path = options.wal_dir.clone().unwrap_or_else(|| data_dir.wal());
-    let files = options.wal_files.as_ref();
-    let configured = || (options.bootstrap.member(), options.bootstrap.cluster());
+fn open_log(options: &Options, resources: &Resources, data_dir: &DataDir) -> Result<RaftLog, Fault> {
+    let path = resources.wal_dir.clone().unwrap_or_else(|| data_dir.wal());
+    let files = resources.wal_files.as_ref();
+    let configured = || (resources.bootstrap.member(), resources.bootstrap.cluster());
     let exists = match files {
         Some(files) => Wal::exists_in(&**files),
         None => Wal::exists(&path),
@@ -264,7 +271,7 @@ fn open_log(options: &Options, data_dir: &DataDir) -> Result<RaftLog, Fault> {
         .ok_or_else(|| Fault::other("cannot decode the WAL metadata"))?;
     let uninitialized = raft_engine::is_uninitialized(&recovered);
     let bootstrap = if uninitialized {
-        engine_bootstrap(&options.bootstrap)?
+        engine_bootstrap(&resources.bootstrap)?
     } else {
         raft_engine::Bootstrap::Restart
     };
@@ -285,8 +292,8 @@ fn open_log(options: &Options, data_dir: &DataDir) -> Result<RaftLog, Fault> {
 
 /// Adds the applied entries that are still in the log to the archive. They prove that the log continues the one in the
 /// backup, and the last ones before a crash may not have been uploaded.
-fn archive_recovered(options: &Options, recovered: &Recovered, machine: &StateMachine) {
-    let Some(archive) = &options.archive else { return };
+fn archive_recovered(resources: &Resources, recovered: &Recovered, machine: &StateMachine) {
+    let Some(archive) = &resources.archive else { return };
     let applied = machine.applied().index;
     let raised = recovered.entries.iter().rfind(|entry| {
         let change = || raft_engine::ConfChange::decode(entry.kind, entry.data.clone());
@@ -305,7 +312,7 @@ fn archive_recovered(options: &Options, recovered: &Recovered, machine: &StateMa
         })
         .collect();
     let revision = machine.applied_state().store.view().revision();
-    archive.append(&entries, revision, options.environment.time_of_day());
+    archive.append(&entries, revision, resources.environment.time_of_day());
 }
 
 /// Returns how the engine initializes an empty log. The log of a new cluster begins with the addition of each member,
@@ -339,28 +346,23 @@ fn addition(member: &model::pb::etcdserverpb::Member) -> Change {
     })
 }
 
-fn machine_options(options: &Options, cluster: ClusterId) -> apply::Options {
+fn machine_options(options: &Options, resources: &Resources, cluster: ClusterId) -> apply::Options {
     apply::Options {
         cluster,
         quota_bytes: options.quota_bytes,
-        mvcc: mvcc::Options {
-            compaction_hash: options.compaction_hash,
-            large_value_bytes: options.large_value_bytes,
-            row_cache_bytes: options.row_cache_bytes,
-            ..mvcc::Options::default()
-        },
+        mvcc: options.mvcc,
         lease: lease::Options {
             checkpoint_interval: Some(options.lease_checkpoint_interval),
             ttl_min: lease::ttl_min(options.election_timeout),
             ..lease::Options::default()
         },
-        tokens: options.tokens.clone(),
+        tokens: resources.tokens.clone(),
         learners_max: options.learners_max,
     }
 }
 
 fn engine_options(node: &Arc<Shared>, data_dir: &DataDir) -> raft_engine::Options {
-    let options = &node.options;
+    let (options, resources) = (&node.options, &node.resources);
     let heartbeat = options.heartbeat.as_nanos().max(1);
     let on_fault = {
         let node = Arc::downgrade(node);
@@ -378,20 +380,16 @@ fn engine_options(node: &Arc<Shared>, data_dir: &DataDir) -> raft_engine::Option
         }
     };
     // Election timeouts must differ between members and between boots, even if all machines are switched on at once.
-    let seed = options.environment.random() as u64;
+    let seed = resources.environment.random() as u64;
     raft_engine::Options {
         heartbeat_interval: options.heartbeat,
         clock: {
-            let environment = options.environment.clone();
+            let environment = resources.environment.clone();
             Arc::new(move || environment.now())
         },
         election_ticks: (options.election_timeout.as_nanos() / heartbeat).max(2) as usize,
-        pre_vote: options.pre_vote,
-        initial_election_tick_advance: options.initial_election_tick_advance,
+        tuning: options.raft.clone(),
         is_restored: node.loss == Some(Loss::Restore),
-        snapshot_count: options.snapshot_count,
-        log_retain_entries: options.snapshot_catchup_entries,
-        log_retain_bytes: RETAINED_BYTES_MAX.min(options.environment.memory_bytes() / 16),
         request_timeout: node.request_timeout(),
         is_abandoned: Arc::new(is_abandoned),
         observer: Arc::new(RaftObserver::new(node)),

@@ -1,6 +1,6 @@
 //! What the tasks of this module share with the apply thread and with requests.
 
-use crate::Options;
+use crate::Resources;
 use auth::{SavedTokens, TokenSharing};
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -26,11 +26,11 @@ pub(crate) struct TokenExchange {
 }
 
 impl TokenExchange {
-    pub(crate) fn new(options: &Options) -> Option<TokenExchange> {
-        if !options.peers.can_share_tokens() {
+    pub(crate) fn new(resources: &Resources) -> Option<TokenExchange> {
+        if !resources.peers.can_share_tokens() {
             return None;
         }
-        let sharing = TokenSharing::new(&options.tokens, options.environment.random() as u64)?;
+        let sharing = TokenSharing::new(&resources.tokens, resources.environment.random() as u64)?;
         Some(TokenExchange {
             saved: SavedTokens::new(&sharing),
             writing: Arc::default(),

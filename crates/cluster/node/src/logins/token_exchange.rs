@@ -91,7 +91,7 @@ async fn run_round(node: &Arc<NodeInner>, exchange: &TokenExchange) {
     // Waiting for a member that is down would slow down every round.
     let connected = sources
         .into_iter()
-        .filter(|member| node.options.peers.connected_for(*member).is_some());
+        .filter(|member| node.resources.peers.connected_for(*member).is_some());
     let mut fetches =
         JoinSet::from_iter(connected.map(|member| fetch(Arc::clone(node), Arc::clone(&round), member)));
     while fetches.join_next().await.is_some() {}
@@ -105,7 +105,7 @@ async fn fetch(node: Arc<NodeInner>, round: Arc<Mutex<Round>>, member: MemberId)
     let mut next = Some(0);
     while let Some(from_index) = next {
         let request = exchange.sharing.request(&round.lock(), member, from_index);
-        let response = timeout(node.token_timeout(), node.options.peers.tokens(member, request));
+        let response = timeout(node.token_timeout(), node.resources.peers.tokens(member, request));
         let page = response.await.ok()?.ok()?;
         if page.cursor.is_none() {
             round.lock().note_unsupported();

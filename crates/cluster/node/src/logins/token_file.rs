@@ -44,7 +44,7 @@ pub(crate) fn load(node: &Shared, applied: LogIndex, log: &[wal::Entry]) {
         })
     };
     let store = (applied, node.state.auth().revision());
-    match read(&path(&node.options.data_dir)) {
+    match read(&path(&node.resources.data_dir)) {
         Ok(contents) => report(node, exchange.saved.load(&contents, store, log_from)),
         Err(error) if error.kind() == ErrorKind::NotFound => {}
         Err(error) => report(node, Err(error)),
@@ -87,7 +87,7 @@ fn save(node: &Shared, has_failed: &mut bool) {
     let Some(contents) = exchange.and_then(|exchange| exchange.saved.save(|| moment(node))) else {
         return;
     };
-    let path = path(&node.options.data_dir);
+    let path = path(&node.resources.data_dir);
     let unfinished = path.with_extension("unfinished");
     let result = create(&unfinished, &contents).and_then(|file| {
         // A power failure may keep the previous file, which is still true, but must not leave an empty one.
@@ -123,7 +123,7 @@ fn moment(node: &Shared) -> Moment {
 fn report(node: &Shared, result: Result<(), impl std::fmt::Display>) {
     if let Err(reason) = result {
         tracing::warn!(
-            file = %path(&node.options.data_dir).display(),
+            file = %path(&node.resources.data_dir).display(),
             %reason,
             "ignoring the saved auth tokens; clients must log in again unless another member has their tokens"
         );

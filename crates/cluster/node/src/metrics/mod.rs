@@ -60,10 +60,14 @@ impl Deref for Metrics {
 
 impl Metrics {
     /// Registers all metrics. Fails if the registry contains one of the names already.
-    pub fn register(options: &Options, member: MemberId) -> prometheus::Result<Metrics> {
+    pub fn register(
+        options: &Options,
+        registry: &prometheus::Registry,
+        member: MemberId,
+    ) -> prometheus::Result<Metrics> {
         let events = EventMetrics::new()?;
-        options.registry.register(Box::new(events.clone()))?;
-        options.registry.register(Box::new(UnusedMetrics::new()?))?;
+        registry.register(Box::new(events.clone()))?;
+        registry.register(Box::new(UnusedMetrics::new()?))?;
         events.version.with_label_values(&[&options.version]).set(1);
         events.id.with_label_values(&[member.to_string()]).set(1);
         events

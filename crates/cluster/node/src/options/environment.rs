@@ -1,6 +1,5 @@
 //! Source of time and randomness. Nothing else in a node reads a clock or a random number generator.
 
-use model::EventQueue;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -20,78 +19,6 @@ pub trait Environment: Send + Sync + 'static {
 
     /// Returns unpredictable bits.
     fn random(&self) -> u128;
-
-    /// Returns the memory that the process may use.
-    #[doc(hidden)]
-    fn memory_bytes(&self) -> u64 {
-        u64::MAX
-    }
-
-    /// Returns the queue for the node's events, if they must outlast the node. Otherwise the node creates one.
-    #[doc(hidden)]
-    fn event_queue(&self) -> Option<EventQueue> {
-        None
-    }
-}
-
-/// An environment with a memory limit in bytes, by which a node sizes the buffers of its log.
-#[doc(hidden)]
-pub struct LimitedMemory(pub Arc<dyn Environment>, pub u64);
-
-impl Environment for LimitedMemory {
-    fn now(&self) -> Instant {
-        self.0.now()
-    }
-
-    fn time_of_day(&self) -> Duration {
-        self.0.time_of_day()
-    }
-
-    fn suspended(&self) -> Duration {
-        self.0.suspended()
-    }
-
-    fn random(&self) -> u128 {
-        self.0.random()
-    }
-
-    fn memory_bytes(&self) -> u64 {
-        self.1
-    }
-
-    fn event_queue(&self) -> Option<EventQueue> {
-        self.0.event_queue()
-    }
-}
-
-/// An environment with the event queue of a member, which starts a new node after each repair.
-#[doc(hidden)]
-pub struct WithEvents(pub Arc<dyn Environment>, pub EventQueue);
-
-impl Environment for WithEvents {
-    fn now(&self) -> Instant {
-        self.0.now()
-    }
-
-    fn time_of_day(&self) -> Duration {
-        self.0.time_of_day()
-    }
-
-    fn suspended(&self) -> Duration {
-        self.0.suspended()
-    }
-
-    fn random(&self) -> u128 {
-        self.0.random()
-    }
-
-    fn memory_bytes(&self) -> u64 {
-        self.0.memory_bytes()
-    }
-
-    fn event_queue(&self) -> Option<EventQueue> {
-        Some(self.1.clone())
-    }
 }
 
 /// The system's clocks and random numbers.

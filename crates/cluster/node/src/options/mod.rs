@@ -1,37 +1,31 @@
-//! Settings of a node.
+//! What a node starts with: its [`Options`], which are plain values, and its [`Resources`](crate::Resources).
 
 pub(crate) mod environment;
 mod for_tests;
 pub(crate) mod log_archive;
 pub(crate) mod peers;
+pub(crate) mod resources;
 
-use crate::{Environment, LogArchive, Peers, Quota};
-use distributed_tracing::Tracer;
-use model::{ClusterId, MemberId, pb};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use crate::{CorruptionChecks, Quota};
 use std::time::Duration;
 
-/// Opens the store in a directory, creating it if it does not exist.
-pub type StoreOpener = Arc<dyn Fn(&Path) -> storage::Result<Arc<dyn storage::Backend>> + Send + Sync>;
+/// Maximum size in bytes of the applied entries kept for followers that lag, in memory and in the log that a start reads.
+const RETAINED_BYTES_MAX: u64 = 32 << 20;
 
-/// Settings of one member, and its interfaces to the store, the network, time and randomness.
-#[derive(Clone)]
+/// Settings of a node. They do not change while it runs.
+#[derive(Clone, Debug)]
 pub struct Options {
-    /// `<data-dir>`. Must exist; `member` and everything below it are created if missing.
-    pub data_dir: PathBuf,
-    /// Directory of the WAL if not `<data-dir>/member/wal`, for example on a separate disk.
-    pub wal_dir: Option<PathBuf>,
-    /// Storage of the WAL if not a directory of the file system.
-    pub wal_files: Option<Arc<dyn wal::Dir>>,
-    /// This member's name, published through raft.
-    pub name: String,
-    /// Client URLs, published through raft.
-    pub client_urls: Vec<String>,
-    /// How to initialize an empty data directory; ignored otherwise.
-    pub bootstrap: Bootstrap,
-    /// Start as the only member, with the existing data and all other members removed.
-    pub force_new_cluster: bool,
+    /// Settings of the raft engine, apart from its timing.
+    pub raft: raft_engine::Tuning,
+    /// Settings of the WAL.
+    pub wal: wal::Options,
+    /// Settings of the key store.
+    pub mvcc: mvcc::Options,
+    /// Settings of the watch hub.
+    pub watch: watch::Options,
+
+    /// Serve the whole API while this member is a learner.
+    pub is_replica: bool,
     /// Continue at the revision of the data after a restore or a forced recovery, as etcd does.
     pub keeps_revision: bool,
     /// Index up to which the operator accepts that the log has lost synced entries.
@@ -41,18 +35,10 @@ pub struct Options {
     pub heartbeat: Duration,
     /// Time without a heartbeat after which followers start an election.
     pub election_timeout: Duration,
-    /// Start an election immediately after a restart instead of waiting for most of the first election timeout.
-    pub initial_election_tick_advance: bool,
-    /// Enable PreVote: a member that rejoins does not depose the leader.
-    pub pre_vote: bool,
 
-    /// Applied entries between two truncations of the log.
-    pub snapshot_count: u64,
     /// Maximum time until applied entries are flushed to the store, which allows the log before them to be truncated.
     /// Entries of 4 MiB or more wait for a tenth of it.
     pub flush_age: Duration,
-    /// Entries kept in the log after a truncation for followers that lag.
-    pub snapshot_catchup_entries: u64,
     /// Log a warning if applying a request takes longer.
     pub slow_apply: Duration,
     /// Maximum size of an encoded request in bytes; larger ones are rejected.
@@ -61,6 +47,10 @@ pub struct Options {
     pub txn_keys_max: u64,
     /// Logical size of the store in bytes above which writes are rejected; `None` for no quota.
     pub quota_bytes: Option<u64>,
+    /// Whether that quota stands for the one of the voters; see [`Handle::inherit_quota`](crate::Handle::inherit_quota).
+    pub is_quota_inherited: bool,
+    /// As a voter, discard the oldest history when the store is nearly full. Only live keys then raise the NOSPACE alarm.
+    pub compact_when_full: bool,
     /// Reactions to a store that fills up.
     pub space: SpaceOptions,
     /// Maximum number of learners in the cluster. Must be equal on all members.
@@ -69,6 +59,8 @@ pub struct Options {
     pub strict_reconfig_check: bool,
     /// As leader, do not raise the cluster version, so that members of that version can still return.
     pub keep_cluster_version: bool,
+    /// The same for the etcd that wrote the data, without holding back the store's format or capabilities.
+    pub keep_etcd_version: bool,
     /// Automatic compaction.
     pub auto_compaction: AutoCompaction,
     /// Revisions removed in one step of a physical compaction.
@@ -77,41 +69,92 @@ pub struct Options {
     pub compaction_pause: Duration,
     /// After the start, defragment if at least this many logical bytes can be freed.
     pub defrag_threshold: Option<u64>,
-    /// Compute etcd's hash at each compaction, so that members can be compared.
-    pub compaction_hash: bool,
-    /// Values of at least this many bytes are stored only in the version log; `None` for the default.
-    pub large_value_bytes: Option<u32>,
-    /// Memory for the newest version of every key; see [`mvcc::Options::row_cache_bytes`].
-    pub row_cache_bytes: usize,
-    /// Settings of the watch hub.
-    pub watch: watch::Options,
+    /// Memory for the changes of one revision; see [`mvcc::Store::limit_revision_bytes`]. No result depends on it.
+    /// `None` lets it follow the memory of the process.
+    pub revision_bytes_max: Option<usize>,
+    /// Time between two verifications of all files; `None` for none.
+    pub verify_files_interval: Option<Duration>,
+    /// Comparisons of the members' data.
+    pub corruption_checks: CorruptionChecks,
     /// Interval of the checkpoints that keep a new leader from restarting long leases; see
     /// [`lease::Options::checkpoint_interval`].
     pub lease_checkpoint_interval: Duration,
     /// Server version of this program in etcd's numbering, such as `3.7.1`.
     pub version: String,
 
-    /// Authentication tokens known to this member.
-    pub tokens: Arc<auth::Tokens>,
     /// Cost of new password hashes.
     pub bcrypt_cost: u32,
-    /// Settings of the WAL.
-    pub wal: wal::Options,
+    /// Passwords that are checked at the same time.
+    pub password_checks_max: usize,
+    /// Users whose verified password is cached; 0 turns the cache off.
+    pub password_cache_size: usize,
+}
 
-    /// Opens stores.
-    pub open_store: StoreOpener,
-    /// Requests to other members.
-    pub peers: Arc<dyn Peers>,
-    /// Carries raft messages.
-    pub transport: Arc<dyn raft_engine::Transport>,
-    /// Clocks and random numbers.
-    pub environment: Arc<dyn Environment>,
-    /// Receives the applied log, for continuous backup.
-    pub archive: Option<Arc<dyn LogArchive>>,
-    /// Receives the spans of traced requests. `None` to record none.
-    pub tracer: Option<Arc<Tracer>>,
-    /// Registry of the node's metrics.
-    pub registry: prometheus::Registry,
+impl Default for Options {
+    fn default() -> Options {
+        // Half of the cores, because requests for keys have priority.
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        Options {
+            raft: raft_engine::Tuning::default(),
+            wal: wal::Options::default(),
+            mvcc: mvcc::Options::default(),
+            watch: watch::Options::default(),
+            is_replica: false,
+            keeps_revision: false,
+            accepted_log_loss: 0,
+            heartbeat: Duration::from_millis(100),
+            election_timeout: Duration::from_secs(1),
+            // A busy store is then flushed every minute, which bounds the replay after a crash.
+            flush_age: Duration::from_secs(600),
+            slow_apply: Duration::from_millis(100),
+            request_bytes_max: 1536 * 1024,
+            txn_keys_max: apply::txn_cost::TXN_KEYS_MAX,
+            quota_bytes: Some(2 << 30),
+            is_quota_inherited: false,
+            compact_when_full: false,
+            space: SpaceOptions::default(),
+            learners_max: 1,
+            strict_reconfig_check: true,
+            keep_cluster_version: false,
+            keep_etcd_version: false,
+            auto_compaction: AutoCompaction::Off,
+            compaction_batch: 1000,
+            compaction_pause: Duration::from_millis(10),
+            defrag_threshold: None,
+            revision_bytes_max: None,
+            verify_files_interval: None,
+            corruption_checks: CorruptionChecks::default(),
+            lease_checkpoint_interval: Duration::from_secs(10),
+            version: "3.7.1".into(),
+            bcrypt_cost: 10,
+            password_checks_max: (cores / 2).clamp(2, 16),
+            password_cache_size: 10_000,
+        }
+    }
+}
+
+impl Options {
+    /// Sizes the buffers for a process that may use `memory_bytes`.
+    pub(crate) fn fit_memory(&mut self, memory_bytes: u64) {
+        let retained_max = RETAINED_BYTES_MAX.min(memory_bytes / 16);
+        self.raft.log_retain_bytes = self.raft.log_retain_bytes.min(retained_max);
+        if memory_bytes != u64::MAX {
+            // The smallest members have nothing to spare.
+            self.watch.reserve_bytes = (memory_bytes.saturating_sub(256 << 20) / 16) as usize;
+        }
+    }
+
+    /// Returns the memory for the changes of one revision, unless the state machine's default applies.
+    pub(crate) fn revision_bytes(&self, memory_bytes: u64) -> Option<usize> {
+        // A piece of a large request is copied several times on its way to the disk. The default size suits 1 GiB.
+        let fitted = (memory_bytes < 1 << 30).then_some(memory_bytes as usize / 128);
+        self.revision_bytes_max.or(fitted)
+    }
+
+    /// Returns whether the store has a quota, or can get one from the voters.
+    pub(crate) fn may_have_quota(&self) -> bool {
+        self.quota_bytes.is_some() || self.is_quota_inherited
+    }
 }
 
 /// Reactions to a store that fills up. The default is none.
@@ -126,29 +169,6 @@ pub struct SpaceOptions {
     pub quotas: Vec<Quota>,
 }
 
-/// Initialization of a member without data.
-#[derive(Clone, PartialEq, Debug)]
-pub enum Bootstrap {
-    /// Starts a new cluster. Every member must be given the same list.
-    New {
-        /// This member.
-        member: MemberId,
-        /// The cluster.
-        cluster: ClusterId,
-        /// All initial members, with peer URLs and ids.
-        members: Vec<pb::etcdserverpb::Member>,
-    },
-    /// Joins a cluster that has added this member already and will send it the log or a snapshot.
-    Join {
-        /// Id that the cluster assigned to this member.
-        member: MemberId,
-        /// The cluster.
-        cluster: ClusterId,
-        /// Members of the cluster, including this one.
-        members: Vec<pb::etcdserverpb::Member>,
-    },
-}
-
 /// Automatic compaction mode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum AutoCompaction {
@@ -159,45 +179,4 @@ pub enum AutoCompaction {
     Periodic(Duration),
     /// Keeps this many revisions.
     Revisions(i64),
-}
-
-impl Bootstrap {
-    /// Returns the bootstrap that a start has decided on.
-    pub fn of(started: &startup::Started) -> Bootstrap {
-        let (member, cluster) = (started.identity.member, started.identity.cluster);
-        let members = started.members.iter().map(membership::Member::to_pb).collect();
-        match started.is_joining {
-            true => Bootstrap::Join {
-                member,
-                cluster,
-                members,
-            },
-            false => Bootstrap::New {
-                member,
-                cluster,
-                members,
-            },
-        }
-    }
-
-    /// Returns the id of this member.
-    pub fn member(&self) -> MemberId {
-        match self {
-            Bootstrap::New { member, .. } | Bootstrap::Join { member, .. } => *member,
-        }
-    }
-
-    /// Returns the id of the cluster.
-    pub fn cluster(&self) -> ClusterId {
-        match self {
-            Bootstrap::New { cluster, .. } | Bootstrap::Join { cluster, .. } => *cluster,
-        }
-    }
-
-    /// Returns the members known before the log is applied.
-    pub fn members(&self) -> &[pb::etcdserverpb::Member] {
-        match self {
-            Bootstrap::New { members, .. } | Bootstrap::Join { members, .. } => members,
-        }
-    }
 }

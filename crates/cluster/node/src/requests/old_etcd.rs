@@ -20,7 +20,7 @@ impl Shared {
         let mut ops = txn.success.iter().chain(&txn.failure);
         ops.any(|op| matches!(op.request, Some(Op::RequestRange(_))))
             && self.state.cluster().version() < Some(Version::new(3, 7))
-            && self.options.peers.has_etcd_members()
+            && self.resources.peers.has_etcd_members()
     }
 }
 

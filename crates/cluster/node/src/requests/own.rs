@@ -31,8 +31,8 @@ impl NodeInner {
         let request = Request::ClusterMemberAttrSet(ClusterMemberAttrSetRequest {
             member_id: self.member.0,
             member_attributes: Some(Attributes {
-                name: self.options.name.clone(),
-                client_urls: self.options.client_urls.clone(),
+                name: self.resources.name.clone(),
+                client_urls: self.resources.client_urls.clone(),
             }),
         });
         self.propose_as(request, &self.own_caller()).await

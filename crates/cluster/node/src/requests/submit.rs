@@ -170,7 +170,7 @@ impl NodeInner {
         }
         let waited = self.clock.now().saturating_sub(started);
         let connected = |member: MemberId| {
-            self.options
+            self.resources
                 .peers
                 .connected_for(member)
                 .is_some_and(|connected| connected >= waited)

@@ -26,8 +26,8 @@ impl Shared {
     #[seeded_bug(GuestBug::LearnerRejectsWrites, return true)]
     pub fn enforces_quota(&self) -> bool {
         self.votes()
-            && !((self.quota.is_inherited() || self.has_replica_flag())
-                && self.options.peers.has_etcd_members())
+            && !((self.quota.is_inherited() || self.options.is_replica)
+                && self.resources.peers.has_etcd_members())
     }
 
     /// Returns the message of a learner whose voters accept more data than its own quota allows.
@@ -44,8 +44,8 @@ impl Shared {
 }
 
 impl Handle {
-    /// Replaces the quota of the options, which must have one, with that of the voters. This member then enforces it only
-    /// as a voter in a cluster without etcd.
+    /// Replaces the quota with that of the voters. This member then enforces it only as a voter in a cluster without etcd.
+    /// The node must have started with a quota, or with an inherited one.
     pub fn inherit_quota(&self, bytes: Option<u64>) {
         self.node.quota.inherit(bytes);
         self.node
@@ -57,7 +57,7 @@ impl Handle {
 
 /// Sends the clients of a learner away while its own quota is too small.
 pub(crate) async fn monitor(node: Arc<Shared>) {
-    while node.options.quota_bytes.is_some() {
+    while node.options.may_have_quota() {
         // A voter has no such problem, and becomes a learner only in a switch of the sites.
         let pause = node.options.election_timeout * if node.votes() { 10 } else { 1 };
         tokio::select! {

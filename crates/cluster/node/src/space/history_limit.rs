@@ -33,23 +33,16 @@ fn overshoot(quota: u64) -> u64 {
 }
 
 impl Handle {
-    /// Lets this member discard the oldest history when its store is nearly full, while it votes. Only live keys then raise
-    /// its NOSPACE alarm. `free_bytes` measures the disk of the store, and may block.
-    pub fn compact_when_full(&self, free_bytes: impl Fn() -> Option<u64> + Send + Sync + 'static) {
-        self.node.history.free_bytes.get_or_init(|| Box::new(free_bytes));
-        self.node.wakeups.compact_when_full.wake();
-    }
-
     /// Returns the size at which this member would discard history, for its quota or its disk. `None` without
-    /// [`Handle::compact_when_full`].
+    /// `compact_when_full`.
     pub fn history_quota(&self) -> Option<u64> {
         self.node.history_quota()
     }
 
-    /// Returns the size of the store without its history. `None` without [`Handle::compact_when_full`], until the keys
+    /// Returns the size of the store without its history. `None` without `compact_when_full`, until the keys
     /// have been read after a start, and while a member runs etcd, because history then still fills the store.
     pub fn live_size(&self) -> Option<u64> {
-        if self.node.options.peers.has_etcd_members() {
+        if self.node.resources.peers.has_etcd_members() {
             return None;
         }
         self.node.live_size()
@@ -59,13 +52,13 @@ impl Handle {
 impl Shared {
     pub(crate) fn live_size(&self) -> Option<u64> {
         let (live, _) = self.state.store.live_and_history_size()?;
-        self.history.is_enabled().then_some(live)
+        self.options.compact_when_full.then_some(live)
     }
 
     pub(crate) fn history_quota(&self) -> Option<u64> {
         let quota = self.quota.bytes().unwrap_or(u64::MAX);
         let on_disk = self.history.size_on_disk.load(Ordering::Relaxed);
-        self.history.is_enabled().then_some(quota.min(on_disk))
+        self.options.compact_when_full.then_some(quota.min(on_disk))
     }
 
     /// Returns the size at which this member and a majority of the voters would discard history.
@@ -85,7 +78,7 @@ impl Shared {
     #[seeded_bug(CompactionBug::LiveKeysUnlimited, store.live_and_history_size() => None::<(u64, u64)>)]
     pub(crate) fn counted_sizes(&self, quota: u64) -> Sizes {
         let store = &self.state.store;
-        if !self.history.is_enabled() {
+        if !self.options.compact_when_full {
             return store.sizes();
         }
         // A member that is still measuring must not stop the cluster on a guess.

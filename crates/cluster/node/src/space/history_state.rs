@@ -5,7 +5,6 @@ use model::MemberId;
 use parking_lot::Mutex;
 use seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -13,12 +12,7 @@ use tokio::sync::Notify;
 /// Time for which the answer of a voter counts. It may have been restarted with other settings since.
 pub(crate) const ANSWER_LIFETIME: Duration = Duration::from_secs(10);
 
-/// Returns the free bytes on the disk of the store, if they are known. May block.
-pub(crate) type MeasureFreeBytes = Box<dyn Fn() -> Option<u64> + Send + Sync>;
-
 pub(crate) struct HistoryState {
-    /// Set if this member has the setting.
-    pub(crate) free_bytes: OnceLock<MeasureFreeBytes>,
     /// The size of the store that this member's own quota and disk allow.
     pub(crate) size_max: AtomicU64,
     /// The same with the extra space for recent deletions.
@@ -33,20 +27,12 @@ pub(crate) struct HistoryState {
 impl Default for HistoryState {
     fn default() -> HistoryState {
         HistoryState {
-            free_bytes: OnceLock::new(),
             size_max: u64::MAX.into(),
             extended_size_max: u64::MAX.into(),
             size_on_disk: u64::MAX.into(),
             voters: Mutex::default(),
             ask_voters: Notify::new(),
         }
-    }
-}
-
-impl HistoryState {
-    /// Returns whether this member has `compact-when-full`.
-    pub(crate) fn is_enabled(&self) -> bool {
-        self.free_bytes.get().is_some()
     }
 }
 

@@ -19,11 +19,7 @@ const STORE_DIVISOR: u64 = 3;
 /// The fraction of a disk that stays free. Alerts and the kubelet's evictions begin at 10 to 15%.
 const FREE_DIVISOR: u64 = 5;
 
-/// Measures the disk of the log. May block.
-pub(crate) type MeasureDisk = Box<dyn Fn() -> DiskSpace + Send + Sync>;
-
 /// The space on the disk of the log. The default is a full disk.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DiskSpace {
     /// Bytes that this process may still use.
@@ -36,7 +32,12 @@ pub struct DiskSpace {
 
 impl DiskSpace {
     /// The free space below which a member keeps no more log than it needs.
-    pub const FREE_BYTES_MIN: u64 = 1 << 30;
+    const FREE_BYTES_MIN: u64 = 1 << 30;
+
+    /// Returns whether there is no room for more log than a member needs.
+    pub fn is_nearly_full(&self) -> bool {
+        self.free_bytes < DiskSpace::FREE_BYTES_MIN
+    }
 }
 
 #[derive(Clone, Copy)]

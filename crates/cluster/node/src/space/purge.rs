@@ -32,7 +32,9 @@ impl Shared {
         }
         let (store, mut began) = (&self.state.store, self.purge_began.lock());
         // etcd always computes this hash, and returns it as HashKV of the compacted revision.
-        store.set_compaction_hash(self.options.compaction_hash || self.options.peers.has_etcd_members());
+        store.set_compaction_hash(
+            self.options.mvcc.compaction_hash || self.resources.peers.has_etcd_members(),
+        );
         let now = self.clock.now();
         let step = store.compaction_step(records);
         if !matches!(step, Ok(Progress::Idle)) {

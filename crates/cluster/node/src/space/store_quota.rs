@@ -11,10 +11,10 @@ pub(crate) struct StoreQuota {
 }
 
 impl StoreQuota {
-    pub fn new(bytes: Option<u64>) -> StoreQuota {
+    pub fn new(bytes: Option<u64>, is_inherited: bool) -> StoreQuota {
         StoreQuota {
             bytes: AtomicU64::new(bytes.unwrap_or(UNLIMITED)),
-            is_inherited: AtomicBool::new(false),
+            is_inherited: AtomicBool::new(is_inherited),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Records what happens to this node, for its monitor.
 
-use crate::Environment;
+use crate::{Environment, Resources};
 use model::{EventQueue, MemberEvent};
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ pub(crate) struct Events {
 }
 
 impl Events {
-    pub(crate) fn new(environment: &Arc<dyn Environment>) -> Events {
+    pub(crate) fn new(resources: &Resources) -> Events {
         Events {
-            queue: environment.event_queue().unwrap_or_default(),
-            environment: Arc::clone(environment),
+            queue: resources.events.clone(),
+            environment: Arc::clone(&resources.environment),
         }
     }
 

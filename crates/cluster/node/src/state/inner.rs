@@ -18,8 +18,6 @@ const APPLY_LAG_MAX: u64 = 5000;
 
 /// State of a running node. Dereferences to [`Shared`], the state that does not need the engine.
 pub(crate) struct NodeInner {
-    /// As the leader, this member does not raise the cluster version.
-    pub keeps_etcd_version: bool,
     pub shared: Arc<Shared>,
     pub engine: raft_engine::Handle,
     pub password_checks: Arc<PasswordChecks>,
@@ -44,8 +42,10 @@ impl Deref for NodeInner {
 impl NodeInner {
     pub fn new(shared: Arc<Shared>, engine: raft_engine::Handle, single_threaded: bool) -> NodeInner {
         NodeInner {
-            keeps_etcd_version: shared.options.keep_cluster_version,
-            password_checks: PasswordChecks::new(shared.options.tokens.clone()),
+            password_checks: PasswordChecks::new(
+                shared.resources.tokens.clone(),
+                shared.options.password_checks_max,
+            ),
             renewals: Renewals::default(),
             shared,
             engine,
@@ -148,7 +148,7 @@ impl NodeInner {
     /// elected since, it gives every lease more time than this one can promise, even if its clock is four times as fast.
     pub fn has_leader_lease(&self) -> bool {
         let (suspended, length) = (
-            self.options.environment.suspended(),
+            self.resources.environment.suspended(),
             self.options.election_timeout / 8,
         );
         self.leader_lease

@@ -100,9 +100,9 @@ impl Drop for AddressCredit {
 }
 
 impl PasswordChecks {
-    pub(crate) fn new(tokens: Arc<Tokens>) -> Arc<PasswordChecks> {
+    pub(crate) fn new(tokens: Arc<Tokens>, running_max: usize) -> Arc<PasswordChecks> {
         Arc::new(PasswordChecks {
-            queue: PasswordQueue::new(),
+            queue: PasswordQueue::new(running_max),
             tokens,
             credits: Arc::new(Semaphore::new(CREDITS)),
             addresses: Mutex::default(),

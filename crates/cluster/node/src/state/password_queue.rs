@@ -11,9 +11,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// Concurrent checks by default. Few, because key requests have priority.
-const CONCURRENT_MAX: usize = 2;
-
 /// Minimum number of new waiters between two removals of the canceled ones.
 const SWEEP_INTERVAL_MIN: usize = 64;
 
@@ -45,10 +42,6 @@ pub(crate) struct Permit {
 }
 
 impl PasswordQueue {
-    pub fn set_limit(&self, max: usize) {
-        self.state.lock().running_max = max.max(1);
-    }
-
     pub(crate) fn is_congested(&self) -> bool {
         let state = self.state.lock();
         state.streak / state.running_max >= CONGESTED_ROUNDS
@@ -59,11 +52,11 @@ impl PasswordQueue {
         self.state.lock().streak += 1;
     }
 
-    pub fn new() -> Arc<PasswordQueue> {
+    pub fn new(running_max: usize) -> Arc<PasswordQueue> {
         Arc::new(PasswordQueue {
             state: Mutex::new(State {
                 running: 0,
-                running_max: CONCURRENT_MAX,
+                running_max: running_max.max(1),
                 streak: 0,
                 until_sweep: 0,
                 waiting: Turns::default(),
@@ -220,6 +213,7 @@ mod tests {
     use std::pin::Pin;
     use std::task::{Context, Poll, Waker};
 
+    const CONCURRENT_MAX: usize = 2;
     type Check = Pin<Box<dyn Future<Output = Permit>>>;
 
     const FLOOD: Option<IpAddr> = Some(IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1)));
@@ -247,7 +241,7 @@ mod tests {
 
     /// Takes all permits.
     fn busy() -> (Arc<PasswordQueue>, Vec<Permit>) {
-        let queue = PasswordQueue::new();
+        let queue = PasswordQueue::new(CONCURRENT_MAX);
         let permits = (0..CONCURRENT_MAX).map(|_| admitted(&mut start(&queue, FLOOD, "root")).unwrap());
         let permits = permits.collect();
         (queue, permits)
@@ -299,7 +293,7 @@ mod tests {
 
     #[test]
     fn canceled_waiters_do_not_accumulate() {
-        let queue = PasswordQueue::new();
+        let queue = PasswordQueue::new(CONCURRENT_MAX);
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         let poll_once = |user: usize| {
             let user = user.to_string();
@@ -315,8 +309,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_long_line_is_congested_until_it_ends() {
-        let queue = PasswordQueue::new();
-        queue.set_limit(1);
+        let queue = PasswordQueue::new(1);
         let mut permit = queue.acquire(None, "a").await;
         for _ in 0..CONGESTED_ROUNDS {
             assert!(!queue.is_congested());

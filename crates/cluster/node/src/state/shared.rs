@@ -17,12 +17,11 @@ use crate::requests::pending::{AppliedIndexWaiters, PendingRequests};
 use crate::requests::stats::ApplyTimes;
 use crate::requests::traces::EntryTraces;
 use crate::space::history_state::HistoryState;
-use crate::space::log_retention::MeasureDisk;
 use crate::space::quotas::{QuotaUsage, StoreSpace};
 use crate::space::recovery::Compactor;
 use crate::space::store_quota::StoreQuota;
 use crate::store::ActiveStore;
-use crate::{Options, Result};
+use crate::{Options, Resources, Result};
 use apply::AppliedState;
 use attribution::{Ledger, Limits};
 use model::pb::etcdserverpb::AlarmType;
@@ -35,6 +34,7 @@ use tokio::sync::{Notify, watch};
 
 pub(crate) struct Shared {
     pub options: Options,
+    pub resources: Resources,
     pub member: MemberId,
     pub cluster: ClusterId,
     pub founding: OnceLock<u128>,
@@ -61,8 +61,6 @@ pub(crate) struct Shared {
     pub integrity: Integrity,
     pub revocations: crate::leases::revocations::Revocations,
     pub fitness: parking_lot::Mutex<Fitness>,
-    /// Set if the log is retained for followers that return.
-    pub log_disk: OnceLock<MeasureDisk>,
     pub quota: StoreQuota,
     pub history: HistoryState,
     /// When the removal of compacted history began. Locked during each of its steps.
@@ -106,33 +104,33 @@ pub(crate) struct Notifiers {
 }
 
 impl Shared {
-    /// Creates the state of member `member` on an opened store. Fails if the registry of `options` contains the metrics
+    /// Creates the state of member `member` on an opened store. Fails if the registry of `resources` contains the metrics
     /// of another node.
     pub fn new(
         options: Options,
+        resources: Resources,
         (member, cluster): (MemberId, ClusterId),
         state: Arc<AppliedState>,
         store: ActiveStore,
         events: Events,
     ) -> prometheus::Result<Shared> {
-        let clock = Clock::start(options.environment.clone());
+        let clock = Clock::start(resources.environment.clone());
         let wakeups = Wakeups::default();
-        let reserve_bytes = watch_reserve_bytes(options.environment.memory_bytes());
-        let hub = ::watch::Hub::with_reserve(state.store.clone(), options.watch.clone(), reserve_bytes);
+        let hub = ::watch::Hub::new(state.store.clone(), options.watch.clone());
         hub.set_waker(wakeups.watch.clone().into());
         Ok(Shared {
-            metrics: Metrics::register(&options, member)?,
-            divergence: Divergence::new(&options.registry)?,
+            metrics: Metrics::register(&options, &resources.registry, member)?,
+            divergence: Divergence::new(&resources.registry)?,
             failing_work: FailingWork::default(),
-            integrity: Integrity::new(&options.registry)?,
+            integrity: Integrity::new(&resources.registry)?,
             leadership: LeadershipState::new(clock.clone()),
             replica: ReplicaState::default(),
             requests: PendingRequests::new(member, clock.time_of_day()),
             overtaken_writes: OvertakenWrites::default(),
-            token_exchange: TokenExchange::new(&options),
+            token_exchange: TokenExchange::new(&resources),
             apply_times: ApplyTimes::new(),
-            ledger: Ledger::new(Limits::for_memory(options.environment.memory_bytes())).into(),
-            entry_traces: options
+            ledger: Ledger::new(Limits::for_memory(resources.memory_bytes)).into(),
+            entry_traces: resources
                 .tracer
                 .clone()
                 .map(|tracer| Arc::new(EntryTraces::new(tracer))),
@@ -141,16 +139,19 @@ impl Shared {
             store,
             revocations: Default::default(),
             fitness: parking_lot::Mutex::default(),
-            log_disk: OnceLock::new(),
-            quota: StoreQuota::new(options.quota_bytes),
+            quota: StoreQuota::new(options.quota_bytes, options.is_quota_inherited),
             history: HistoryState::default(),
             purge_began: parking_lot::Mutex::default(),
             quota_usage: QuotaUsage::default(),
             compactor: Compactor::default(),
             seconds_until_full: AtomicI64::new(-1),
             loss: None,
-            notifiers: Notifiers::default(),
+            notifiers: Notifiers {
+                is_closed_to_clients: AtomicBool::new(!resources.is_open_to_clients),
+                ..Notifiers::default()
+            },
             options,
+            resources,
             member,
             cluster,
             founding: OnceLock::new(),
@@ -235,7 +236,7 @@ impl Shared {
     pub fn store_space(&self) -> StoreSpace {
         StoreSpace {
             // History that is discarded in time cannot fill the store, so it needs no limit for each tenant.
-            quota: self.quota.bytes().filter(|_| !self.history.is_enabled()),
+            quota: self.quota.bytes().filter(|_| !self.options.compact_when_full),
             in_use: self.state.store.sizes().in_use,
         }
     }
@@ -288,14 +289,5 @@ impl Shared {
     /// Resolves when the background tasks must stop.
     pub async fn stopping(&self) {
         self.notifiers.stopping.wait().await;
-    }
-}
-
-/// Returns the memory for revisions that lagging watchers need. The smallest members have none to spare, and without a known
-/// limit, the embedding program's options apply as they are.
-fn watch_reserve_bytes(memory_bytes: u64) -> usize {
-    match memory_bytes {
-        u64::MAX => 0,
-        bytes => (bytes.saturating_sub(256 << 20) / 16) as usize,
     }
 }

@@ -98,7 +98,7 @@ async fn is_leader_alive(node: &NodeInner, leader: MemberId) -> bool {
 fn unreachable_leader(node: &NodeInner) -> Option<MemberId> {
     let leader = node.leader().filter(|leader| *leader != node.member)?;
     // An ordinary learner forwards no calls.
-    (!node.options.peers.can_call(leader) && node.require_voter_or_replica().is_ok()).then_some(leader)
+    (!node.resources.peers.can_call(leader) && node.require_voter_or_replica().is_ok()).then_some(leader)
 }
 
 #[seeded_bug(OneWayBug::UncalledLeaderStays, return)]
@@ -118,7 +118,7 @@ async fn check_callers(node: &NodeInner) {
 #[seeded_bug(OneWayBug::CalledLeaderLeaves, others.any(..) => others.all(|voter| peers.is_called_by(voter.id)))]
 fn successor_if_uncalled(node: &NodeInner) -> Option<MemberId> {
     let successor = MemberId(node.engine.health().successor?);
-    let (peers, cluster) = (&node.options.peers, node.state.cluster());
+    let (peers, cluster) = (&node.resources.peers, node.state.cluster());
     let mut others = cluster.voters().filter(|voter| voter.id != node.member);
     let is_called = others.any(|voter| peers.is_called_by(voter.id));
     (!is_called && peers.can_call(successor)).then_some(successor)

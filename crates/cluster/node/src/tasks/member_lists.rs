@@ -94,7 +94,7 @@ async fn compare_until_equal(node: &NodeInner) {
                 continue;
             }
             let limit = node.options.election_timeout.max(PEER_TIMEOUT_MIN);
-            let ids = timeout(limit, node.options.peers.member_ids(node.cluster, voter)).await;
+            let ids = timeout(limit, node.resources.peers.member_ids(node.cluster, voter)).await;
             // A voter that does not list itself is still replaying its log.
             lists.push(
                 ids.ok()

@@ -19,7 +19,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         for snapshot in node.take_unasked_snapshots() {
             let node = node.clone();
             tokio::spawn(async move {
-                let request = node.options.peers.store_engine(MemberId(snapshot.to));
+                let request = node.resources.peers.store_engine(MemberId(snapshot.to));
                 tokio::select! {
                     biased;
                     () = node.stopping() => {}

@@ -18,7 +18,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             () = node.stopping() => return,
             requests = traces.next_announcements() => requests,
         };
-        let peers = &node.options.peers;
+        let peers = &node.resources.peers;
         let mut announcements = JoinSet::new();
         for member in node.state.cluster().members() {
             if member.id != node.member && peers.connected_for(member.id).is_some() {

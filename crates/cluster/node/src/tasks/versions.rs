@@ -26,7 +26,7 @@ impl Settled {
     fn holds(&self, node: &NodeInner, term: u64) -> bool {
         let age = node.clock.now().saturating_sub(self.asked_at);
         let is_same_process = |id| {
-            node.options
+            node.resources
                 .peers
                 .connected_for(id)
                 .is_some_and(|time| time > age)
@@ -67,15 +67,15 @@ async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) -> Option<Sett
             versions.push(own.map(|own| version_in_cluster(own, cluster.version())));
             continue;
         }
-        let request = node.options.peers.version(member.id);
+        let request = node.resources.peers.version(member.id);
         let limit = node.options.election_timeout.max(PEER_TIMEOUT_MIN);
         let response = tokio::time::timeout(limit, request).await.ok().flatten();
         versions.push(response.and_then(|version| version.parse().ok()));
     }
     // The lowest version only stands in until all members of a new cluster have responded.
-    let kept = cluster
-        .version()
-        .filter(|version| node.keeps_etcd_version && *version > Version::LOWEST);
+    let kept = cluster.version().filter(|version| {
+        (node.options.keep_cluster_version || node.options.keep_etcd_version) && *version > Version::LOWEST
+    });
     let decision = decide_cluster_version(cluster.version(), cluster.downgrade(), &versions)
         .map(|version| version.filter(|version| kept.is_none_or(|kept| *version <= kept)));
     let is_settled =

@@ -37,7 +37,7 @@ async fn ask(node: &Arc<Shared>) {
     for voter in node.other_voters() {
         let node = node.clone();
         requests.spawn(async move {
-            let answer = tokio::time::timeout(ANSWER_LIFETIME / 3, node.options.peers.history_quota(voter));
+            let answer = tokio::time::timeout(ANSWER_LIFETIME / 3, node.resources.peers.history_quota(voter));
             let quota = answer.await.ok().flatten();
             node.history.voters.lock().record(voter, quota, asked);
             node.wakeups.compact_when_full.wake();

@@ -3,7 +3,7 @@
 use crate::net::{Link, Net};
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, MemberId, Request, Response};
-use node::{Bootstrap, Caller, Handle, Options, StoreOpener};
+use node::{Bootstrap, Caller, Handle, Options, Resources, StoreOpener};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::ops::Bound;
@@ -59,6 +59,10 @@ impl Cluster {
     }
 
     pub async fn start_with(size: u64, adjust: impl Fn(&mut Options)) -> Cluster {
+        Cluster::start_on(size, |options, _| adjust(options)).await
+    }
+
+    pub async fn start_on(size: u64, adjust: impl Fn(&mut Options, &mut Resources)) -> Cluster {
         let dir = tempfile::tempdir().unwrap();
         let mut cluster = Cluster {
             net: Net::new(dir.path()),
@@ -68,7 +72,7 @@ impl Cluster {
             dir,
         };
         for id in 1..=size {
-            cluster.run(id, &adjust);
+            cluster.run_on(id, &adjust);
         }
         for node in cluster.nodes.values() {
             within(node.ready()).await;
@@ -78,6 +82,10 @@ impl Cluster {
 
     /// Starts a member on its existing directory.
     pub fn run(&mut self, id: u64, adjust: impl Fn(&mut Options)) -> Handle {
+        self.run_on(id, |options, _| adjust(options))
+    }
+
+    pub fn run_on(&mut self, id: u64, adjust: impl Fn(&mut Options, &mut Resources)) -> Handle {
         let bootstrap = Bootstrap::New {
             member: MemberId(id),
             cluster: ClusterId(7),
@@ -93,31 +101,34 @@ impl Cluster {
             cluster: ClusterId(7),
             members,
         };
-        self.run_with(id, bootstrap, |_| {})
+        self.run_with(id, bootstrap, |_, _| {})
     }
 
-    fn run_with(&mut self, id: u64, bootstrap: Bootstrap, adjust: impl Fn(&mut Options)) -> Handle {
+    fn run_with(
+        &mut self,
+        id: u64,
+        bootstrap: Bootstrap,
+        adjust: impl Fn(&mut Options, &mut Resources),
+    ) -> Handle {
         let link = Arc::new(Link {
             net: self.net.clone(),
             member: id,
         });
         let data_dir = self.dir_of(id);
         std::fs::create_dir_all(&data_dir).unwrap();
-        let mut options = Options {
+        let mut options = Options::for_tests();
+        options.election_timeout = Duration::from_millis(300);
+        options.mvcc.compaction_hash = false;
+        options.mvcc.large_value_bytes = Some(1);
+        options.wal.fsync = false;
+        let mut resources = Resources {
             name: format!("m{id}"),
             client_urls: vec![format!("http://client-{id}:2379")],
-            election_timeout: Duration::from_millis(300),
-            compaction_hash: false,
-            large_value_bytes: Some(1),
-            wal: wal::Options {
-                fsync: false,
-                ..wal::Options::default()
-            },
             open_store: self.stores.opener(),
-            ..Options::for_tests(data_dir, bootstrap, link)
+            ..Resources::for_tests(data_dir, bootstrap, link)
         };
-        adjust(&mut options);
-        let node = Handle::start(options).unwrap();
+        adjust(&mut options, &mut resources);
+        let node = Handle::start(options, resources).unwrap();
         self.net.join(node.clone());
         self.nodes.insert(id, node.clone());
         node

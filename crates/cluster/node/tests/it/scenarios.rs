@@ -3,7 +3,7 @@
 use crate::cluster::{Cluster, eventually, get, get_local, grant, member, put, put_with_lease, within};
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, MemberId, Rejection, Revision};
-use node::{Caller, CorruptionChecks, Error, Handle};
+use node::{Caller, Error, Handle};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -248,8 +248,8 @@ async fn a_cluster_grows_by_a_learner_that_is_promoted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lagging_member_gets_a_snapshot() {
     let small = |options: &mut node::Options| {
-        options.snapshot_count = 10;
-        options.snapshot_catchup_entries = 5;
+        options.raft.snapshot_count = 10;
+        options.raft.log_retain_entries = 5;
     };
     let mut cluster = Cluster::start_with(3, small).await;
     let leader = cluster.leader().await;
@@ -308,7 +308,7 @@ async fn force_new_cluster_keeps_only_the_survivor() {
     for id in 1..=3 {
         cluster.stop(id).await;
     }
-    let alone = cluster.run(1, |options| options.force_new_cluster = true);
+    let alone = cluster.run_on(1, |_, resources| resources.force_new_cluster = true);
     within(alone.ready()).await;
     let members = within(alone.members(true, &caller)).await.unwrap();
     assert_eq!(members.iter().map(|member| member.id).collect::<Vec<_>>(), [1]);
@@ -366,7 +366,9 @@ async fn without_a_quorum_requests_time_out() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_corrupt_member_raises_the_alarm() {
-    let mut cluster = Cluster::start(3).await;
+    let checked =
+        |options: &mut node::Options| options.corruption_checks.periodic = Some(Duration::from_millis(50));
+    let mut cluster = Cluster::start_with(3, checked).await;
     let leader = cluster.leader().await;
     for number in 0..10 {
         put(&leader, "a", &number.to_string()).await.unwrap();
@@ -381,7 +383,7 @@ async fn a_corrupt_member_raises_the_alarm() {
         .unwrap();
     cluster.stop(bad.0).await;
     cluster.corrupt(bad.0, b'9');
-    let node = cluster.run(bad.0, |_| {});
+    let node = cluster.run(bad.0, checked);
     within(node.ready()).await;
     assert!(matches!(
         within(node.check_initial_corruption()).await,
@@ -389,11 +391,7 @@ async fn a_corrupt_member_raises_the_alarm() {
     ));
 
     let leader = cluster.leader().await;
-    let checks = CorruptionChecks {
-        periodic: Some(Duration::from_millis(50)),
-        compactions: None,
-    };
-    leader.start_corruption_checks(checks);
+    leader.start_corruption_checks();
     eventually("the alarm", async || leader.alarms().corrupt()).await;
     let alarms = leader.alarms().list(pb::AlarmType::Corrupt as i32);
     assert_eq!(

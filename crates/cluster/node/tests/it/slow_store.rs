@@ -83,10 +83,10 @@ async fn is_rejected(node: &Handle) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn stalled_leader_hands_over_and_rejects_writes_beyond_the_limits_until_it_recovers() {
     let stall = Arc::new(Stall::default());
-    let cluster = Cluster::start_with(3, |options| {
-        let (open, stall) = (options.open_store.clone(), stall.clone());
-        let member = options.bootstrap.member().0;
-        options.open_store = Arc::new(move |path| {
+    let cluster = Cluster::start_on(3, |_, resources| {
+        let (open, stall) = (resources.open_store.clone(), stall.clone());
+        let member = resources.bootstrap.member().0;
+        resources.open_store = Arc::new(move |path| {
             let (inner, stall) = (open(path)?, stall.clone());
             Ok(Arc::new(StallingStore { inner, member, stall }))
         });

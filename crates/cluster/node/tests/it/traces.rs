@@ -26,8 +26,8 @@ fn names(spans: &[Span], call: SpanContext) -> BTreeSet<&str> {
 async fn all_members_add_their_spans_to_a_trace() {
     let tracers: BTreeMap<u64, _> = (1..=3).map(|id| (id, Arc::new(Tracer::new(0)))).collect();
     let of_member = tracers.clone();
-    let cluster = Cluster::start_with(3, move |options| {
-        options.tracer = Some(of_member[&options.bootstrap.member().0].clone());
+    let cluster = Cluster::start_on(3, move |_, resources| {
+        resources.tracer = Some(of_member[&resources.bootstrap.member().0].clone());
     });
     let cluster = within(cluster).await;
     let follower = cluster.followers().await.remove(0);
@@ -62,7 +62,7 @@ async fn all_members_add_their_spans_to_a_trace() {
 async fn requests_outside_of_a_trace_have_no_spans() {
     let tracer = Arc::new(Tracer::new(1_000_000));
     let for_node = tracer.clone();
-    let cluster = Cluster::start_with(1, move |options| options.tracer = Some(for_node.clone())).await;
+    let cluster = Cluster::start_on(1, move |_, resources| resources.tracer = Some(for_node.clone())).await;
     put(cluster.node(1), "a", "1").await.unwrap();
     assert!(tracer.take(usize::MAX).is_empty());
     let call = call();

@@ -313,7 +313,7 @@ impl Applier {
     /// Reports what is durable, so that the log can be released, and requests a flush if too much is not durable.
     fn maybe_release_log(&mut self) {
         let (last_sample, last_bytes) = self.durable_samples.back().copied().unwrap_or_default();
-        if self.applied - last_sample < DURABLE_SAMPLE_INTERVAL.min(self.shared.options.snapshot_count)
+        if self.applied - last_sample < DURABLE_SAMPLE_INTERVAL.min(self.shared.options.tuning.snapshot_count)
             && self.applied_bytes - last_bytes < DURABLE_SAMPLE_BYTES
         {
             return;
@@ -331,7 +331,7 @@ impl Applier {
             .durable_samples
             .front()
             .map_or(self.applied_bytes, |(_, bytes)| *bytes);
-        if durable >= self.reported_durable + self.shared.options.snapshot_count
+        if durable >= self.reported_durable + self.shared.options.tuning.snapshot_count
             || durable_bytes >= self.reported_bytes + RELEASE_BYTES
         {
             self.reported_bytes = durable_bytes;

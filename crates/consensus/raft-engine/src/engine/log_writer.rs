@@ -75,13 +75,9 @@ fn write(shared: &Shared, wal: &mut Wal, jobs: Vec<WriteJob>) -> Result<Option<u
                 failpoint::point!("raftAfterMark");
             }
             WriteJob::TrimRetained => wal.trim_retained()?,
-            WriteJob::Release(index) => wal.release_but_keep(
-                index,
-                shared
-                    .kept_segments
-                    .load(std::sync::atomic::Ordering::Relaxed)
-                    .into(),
-            )?,
+            WriteJob::Release(index) => {
+                wal.release_but_keep(index, shared.options.tuning.kept_segments.into())?
+            }
         }
     }
     Ok(group.flush(shared, wal)?.or(durable))

@@ -125,12 +125,12 @@ pub(crate) fn assemble(start: EngineParts) -> Result<Parts, Error> {
     let core_options = CoreOptions {
         id: options.id,
         election_ticks: options.election_ticks,
-        pre_vote: options.pre_vote,
-        advance_initial_election: options.initial_election_tick_advance,
+        pre_vote: options.tuning.pre_vote,
+        advance_initial_election: options.tuning.initial_election_tick_advance,
         read_retry_ticks: ticks(READ_RETRY).max(1),
         request_ticks: ticks(options.request_timeout).max(1),
-        log_retain_entries: options.log_retain_entries,
-        log_retain_bytes: options.log_retain_bytes,
+        log_retain_entries: options.tuning.log_retain_entries,
+        log_retain_bytes: options.tuning.log_retain_bytes,
         seed: options.seed,
     };
     let mut core = RaftCore::new(core_options, recovered_state)

@@ -15,7 +15,7 @@ use super::workers::jobs::{ApplyJob, WriteJob};
 use super::workers::queue::Queue;
 use super::workers::{self, Workers};
 use crate::consensus::BacklogRead;
-use crate::{DEFAULT_LEADER_PRIORITY, Fault, Health, LeaderChange, Options, Status};
+use crate::{Fault, Health, LeaderChange, Options, Status};
 
 pub(crate) struct Shared {
     pub options: Options,
@@ -42,7 +42,6 @@ pub(crate) struct Shared {
     pub priority: AtomicU16,
     pub may_hand_over: AtomicBool,
     pub defers_elections: AtomicBool,
-    pub kept_segments: AtomicU16,
     pub saves_round_trips: AtomicBool,
     /// Index up to which followers get no entries.
     pub released: AtomicU64,
@@ -62,9 +61,9 @@ pub(crate) struct Shared {
 impl Shared {
     pub fn new(options: Options, status: Status) -> Self {
         let limits = QueueLimits {
-            proposals: options.proposals_waiting_max,
-            proposal_bytes: options.proposals_waiting_bytes_max,
-            reads: options.reads_waiting_max,
+            proposals: options.tuning.proposals_waiting_max,
+            proposal_bytes: options.tuning.proposals_waiting_bytes_max,
+            reads: options.tuning.reads_waiting_max,
         };
         Self {
             events: EventQueue::new(limits),
@@ -82,11 +81,10 @@ impl Shared {
             log_time: Stopwatch::default(),
             apply_time: Stopwatch::default(),
             health: Mutex::default(),
-            priority: AtomicU16::new(DEFAULT_LEADER_PRIORITY),
-            may_hand_over: AtomicBool::new(true),
+            priority: AtomicU16::new(options.tuning.leader_priority),
+            may_hand_over: AtomicBool::new(options.tuning.auto_handover),
             defers_elections: AtomicBool::new(false),
-            kept_segments: AtomicU16::new(0),
-            saves_round_trips: AtomicBool::new(true),
+            saves_round_trips: AtomicBool::new(options.tuning.one_round_trip),
             released: AtomicU64::new(0),
             holds: AtomicU64::new(0),
             record_of_loss: Mutex::new(None),

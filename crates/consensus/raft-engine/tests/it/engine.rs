@@ -76,8 +76,8 @@ fn acknowledged_commands_survive_crashes_and_restarts() {
 #[test]
 fn follower_behind_compacted_log_gets_a_snapshot_and_continues() {
     let mut cluster = Cluster::new(3, |options| {
-        options.log_retain_entries = 100;
-        options.snapshot_count = 100;
+        options.tuning.log_retain_entries = 100;
+        options.tuning.snapshot_count = 100;
     });
     let leader = cluster.leader();
     let away = leader.id() % 3 + 1;
@@ -160,7 +160,7 @@ fn leadership_transfer_and_reads_through_a_follower() {
 #[test]
 fn without_quorum_proposals_are_limited_and_reads_time_out() {
     let mut cluster = Cluster::new(3, |options| {
-        options.proposals_waiting_max = 100;
+        options.tuning.proposals_waiting_max = 100;
         options.request_timeout = Duration::from_millis(300);
     });
     let leader = cluster.leader().id();
@@ -289,7 +289,7 @@ impl Observer for PanicsOnRaftThread {
 fn engine_is_released_after_panic_on_raft_thread() {
     let cluster = Cluster::new(1, |options| {
         // The election then starts with a tick, which only the raft thread processes.
-        options.initial_election_tick_advance = false;
+        options.tuning.initial_election_tick_advance = false;
         options.observer = Arc::new(PanicsOnRaftThread);
     });
     while cluster.machine(1).faults.lock().is_empty() {

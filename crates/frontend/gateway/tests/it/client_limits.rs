@@ -206,7 +206,7 @@ async fn open_watches_are_limited() {
 #[tokio::test]
 async fn a_login_does_not_wait_for_the_old_token() {
     // The wait for a token ends only after two election timeouts.
-    let server = Server::with_node(limited(FEW_REQUESTS), |node| {
+    let server = Server::with_node(limited(FEW_REQUESTS), |node, _| {
         node.election_timeout = Duration::from_secs(60)
     })
     .await;

@@ -27,7 +27,7 @@ async fn one_of_two(election_timeout: Duration) -> Server {
         leader_loss_timeout: None,
         ..Default::default()
     };
-    let server = Server::with_node(options, |node| node.election_timeout = election_timeout).await;
+    let server = Server::with_node(options, |node, _| node.election_timeout = election_timeout).await;
     let second = pb::MemberAddRequest {
         peer_urls: vec!["http://127.0.0.1:1".into()],
         is_learner: false,

@@ -288,7 +288,7 @@ async fn only_pages_under_the_names_of_the_member_can_write() {
         ..Default::default()
     };
     let urls = vec!["http://member.example:2379".to_owned()];
-    let server = Server::with_node(options, |node| node.client_urls = urls).await;
+    let server = Server::with_node(options, |_, node| node.client_urls = urls).await;
     for (host, expected) in [
         ("10.0.0.1", StatusCode::OK),
         ("listed.example", StatusCode::OK),

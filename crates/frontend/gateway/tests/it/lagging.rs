@@ -80,7 +80,7 @@ async fn clients_are_sent_away_until_the_member_has_caught_up() {
         leader_loss_timeout: Some(Duration::from_secs(600)),
         ..Default::default()
     };
-    let server = Server::with_node(options, |node| {
+    let server = Server::with_node(options, |_, node| {
         node.archive = Some(brake.clone());
         node.peers = Arc::new(crate::support::NoPeers { can_call: true });
     })
@@ -127,7 +127,7 @@ async fn clients_are_sent_away_until_the_member_has_caught_up() {
 /// Catches: a proxy or a load balancer keeps its clients at a member that cannot renew their leases.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_cannot_call_its_leader_is_not_serving() {
-    let server = Server::with_node(Options::default(), |_| {}).await;
+    let server = Server::with_node(Options::default(), |_, _| {}).await;
     let mut health = HealthClient::new(server.channel().await);
     let changes = health.watch(HealthCheckRequest::default()).await;
     let mut changes = changes.unwrap().into_inner();

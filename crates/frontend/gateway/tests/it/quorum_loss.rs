@@ -488,7 +488,7 @@ async fn calls_wait_for_the_first_quorum_except_those_of_operators() {
             .with_clients_after(is_open)
             .with_operators_after(tokio::sync::watch::channel(true).1)
     };
-    let server = Server::listening(Options::default(), |_| {}, listener).await;
+    let server = Server::listening(Options::default(), |_, _| {}, listener).await;
     let mut kv = server.kv().await;
     let mut read = Box::pin(kv.range(get("a")));
     within(server.maintenance().await.status(pb::StatusRequest {}))

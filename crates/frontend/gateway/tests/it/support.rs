@@ -45,11 +45,14 @@ impl Server {
     }
 
     pub async fn with(options: Options) -> Server {
-        Server::with_node(options, |_| {}).await
+        Server::with_node(options, |_, _| {}).await
     }
 
-    /// Starts a server after `change` has changed the options of its node.
-    pub async fn with_node(options: Options, change: impl FnOnce(&mut node::Options)) -> Server {
+    /// Starts a server after `change` has changed the options and resources of its node.
+    pub async fn with_node(
+        options: Options,
+        change: impl FnOnce(&mut node::Options, &mut node::Resources),
+    ) -> Server {
         Server::listening(options, change, |socket| {
             Listener::plain(socket, AllowedProtocols::All)
         })
@@ -60,7 +63,7 @@ impl Server {
     pub async fn secured(options: Options) -> Server {
         Server::listening(
             options,
-            |_| {},
+            |_, _| {},
             |socket| Listener::either(socket, AllowedProtocols::All, Arc::new(crate::secure::FakeTls)),
         )
         .await
@@ -68,15 +71,16 @@ impl Server {
 
     pub async fn listening(
         options: Options,
-        change: impl FnOnce(&mut node::Options),
+        change: impl FnOnce(&mut node::Options, &mut node::Resources),
         listener: impl FnOnce(Accept) -> Listener,
     ) -> Server {
         let data = tempfile::tempdir().unwrap();
         let registry = prometheus::Registry::new();
-        let mut node_options = node_options(&data, registry.clone());
-        node_options.tracer.clone_from(&options.tracer);
-        change(&mut node_options);
-        let node = Handle::start(node_options).unwrap();
+        let mut resources = resources(&data, registry.clone());
+        resources.tracer.clone_from(&options.tracer);
+        let mut node_options = node::Options::for_tests();
+        change(&mut node_options, &mut resources);
+        let node = Handle::start(node_options, resources).unwrap();
         within(node.ready()).await;
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = socket.local_addr().unwrap();
@@ -171,7 +175,7 @@ impl Server {
     }
 }
 
-fn node_options(data: &TempDir, registry: prometheus::Registry) -> node::Options {
+fn resources(data: &TempDir, registry: prometheus::Registry) -> node::Resources {
     let bootstrap = Bootstrap::New {
         member: MemberId(MEMBER),
         cluster: ClusterId(CLUSTER),
@@ -182,9 +186,9 @@ fn node_options(data: &TempDir, registry: prometheus::Registry) -> node::Options
             ..Default::default()
         }],
     };
-    node::Options {
+    node::Resources {
         registry,
-        ..node::Options::for_tests(data.path().to_owned(), bootstrap, Arc::new(NoPeers::default()))
+        ..node::Resources::for_tests(data.path().to_owned(), bootstrap, Arc::new(NoPeers::default()))
     }
 }
 

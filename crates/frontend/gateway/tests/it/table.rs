@@ -305,7 +305,7 @@ async fn writes_count_for_the_quota_of_their_prefix() {
         keys_max: Some(1),
         bytes_max: None,
     };
-    let server = Server::with_node(Options::default(), |node| node.space.quotas = vec![quota]).await;
+    let server = Server::with_node(Options::default(), |node, _| node.space.quotas = vec![quota]).await;
     within(async {
         let mut number = 0;
         while apply(&server, put(&format!("b/fill{number}"), 0)).await.is_ok() {

@@ -101,7 +101,7 @@ mod tests {
     fn state() -> State {
         let (store, mut writer) =
             mvcc::Store::open(Arc::new(MemoryBackend::new()), mvcc::Options::default()).unwrap();
-        let mut state = State::new(store, &Options::default(), 0);
+        let mut state = State::new(store, &Options::default());
         for value in ["1", "2"] {
             let mut tx = writer.begin();
             tx.put("a".into(), value.into(), 0).unwrap();

@@ -51,7 +51,7 @@ pub(crate) struct State {
     pub(super) synced: usize,
     streams_opened: u64,
     pub watchers_max: usize,
-    pub(crate) watcher_bytes_max: usize,
+    watcher_bytes_max: usize,
     /// Reused between calls to avoid allocations.
     matches: Vec<deliver::Match>,
     matches_max: usize,
@@ -75,7 +75,7 @@ pub(crate) struct Stream {
 pub(crate) const WATCHERS_PER_STEP: usize = 1000;
 
 impl State {
-    pub fn new(store: Store, options: &Options, reserve_bytes: usize) -> State {
+    pub fn new(store: Store, options: &Options) -> State {
         let revision = store.view().revision();
         let mut progress_timer = ProgressTimer::new(options.progress_interval);
         progress_timer.take_compacted(store.view().compacted());
@@ -84,11 +84,11 @@ impl State {
                 revision,
                 options.ring_revisions_max,
                 options.ring_bytes_max,
-                reserve_bytes,
+                options.reserve_bytes,
             ),
             revision,
             store,
-            watchers: WatcherSlab::default(),
+            watchers: WatcherSlab::new(options.watcher_bytes_max / 4 * 3),
             unsynced: BTreeSet::new(),
             overtaken: BTreeSet::new(),
             streams: BTreeMap::new(),
@@ -100,7 +100,7 @@ impl State {
             synced: 0,
             streams_opened: 0,
             watchers_max: options.watchers_max,
-            watcher_bytes_max: usize::MAX,
+            watcher_bytes_max: options.watcher_bytes_max,
             matches: Vec::new(),
             matches_max: deliver::matches_max(options),
         }

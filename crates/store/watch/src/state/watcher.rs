@@ -159,13 +159,20 @@ pub(crate) struct WatcherSlab {
     /// See [`crate::Hub::excess_watcher_bytes`].
     pub(crate) excess: Arc<AtomicUsize>,
     /// The bytes from which there is an excess.
-    pub(crate) share: Option<usize>,
+    share: usize,
 }
 
 impl WatcherSlab {
+    pub(crate) fn new(share: usize) -> WatcherSlab {
+        WatcherSlab {
+            share,
+            ..WatcherSlab::default()
+        }
+    }
+
     fn set_bytes(&mut self, bytes: usize) {
         self.bytes = bytes;
-        let excess = self.share.map_or(0, |share| bytes.saturating_sub(share));
+        let excess = bytes.saturating_sub(self.share);
         self.excess.store(excess, Ordering::Relaxed);
     }
 

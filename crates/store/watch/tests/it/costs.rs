@@ -298,8 +298,11 @@ fn many_watchers_catch_up_with_a_busy_store() {
 /// Fault: a pass holds canceled watchers whose memory is no longer counted, or is counted for ever.
 #[test]
 fn canceled_watchers_count_until_their_pass_drops_them() {
-    let mut world = without_ring();
-    world.hub.limit_watcher_bytes(1 << 20);
+    let mut world = World::new(Options {
+        ring_revisions_max: 0,
+        watcher_bytes_max: 1 << 20,
+        ..Options::default()
+    });
     (0..3000).for_each(|_| _ = put(&mut world, "other"));
     let large = request("k".repeat(500_000), "", 2);
     let (sender, _responses) = open(&world, [large.clone()]);

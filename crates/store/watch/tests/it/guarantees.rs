@@ -458,8 +458,10 @@ fn check_guarantees_with_reserve() {
     let cases = (options(), 1..20_000usize, prop::collection::vec(step(), 1..150));
     for case in 0..300 {
         let (options, reserve_bytes, steps) = cases.new_tree(&mut runner).unwrap().current();
-        let mut run = Run::new(options.clone());
-        run.world = World::with_reserve(options, reserve_bytes);
+        let mut run = Run::new(Options {
+            reserve_bytes,
+            ..options
+        });
         if case % 4 == 0 {
             run.memory = Some(Arc::new(ScarceMemory::default()));
             run.world

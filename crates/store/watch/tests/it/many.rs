@@ -289,8 +289,10 @@ fn small_responses_for_many_watchers_stay_within_the_memory() {
 /// Fault: watchers are only counted, so a few hundred with long keys use up the memory.
 #[test]
 fn watchers_are_limited_by_their_memory() {
-    let world = World::new(Options::default());
-    world.hub.limit_watcher_bytes(1 << 20);
+    let world = World::new(Options {
+        watcher_bytes_max: 1 << 20,
+        ..Options::default()
+    });
     let (sender, mut responses) = world.hub.open(StreamOptions::default());
     for (key_len, expected) in [(100_000, 8..11), (10, 2000..4000)] {
         let request = create("k".repeat(key_len), "");

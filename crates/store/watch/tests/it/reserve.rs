@@ -36,10 +36,11 @@ fn read_all(world: &mut World, responses: &mut WatchReceiver) -> Vec<i64> {
 fn pause(seconds: i64, reserve_bytes: usize) -> World {
     let options = Options {
         ring_bytes_max: 10_000,
+        reserve_bytes,
         queue_bytes_max: 5_000,
         ..Options::default()
     };
-    let mut world = World::with_reserve(options, reserve_bytes);
+    let mut world = World::new(options);
     let (_sender, mut responses) = watch(&world, 0);
     for _ in 0..20 * seconds {
         world.write(&[Op::Put("pod".into(), "x".repeat(1000))]);
@@ -71,7 +72,10 @@ fn the_reserve_is_limited_in_time_and_size() {
 
 #[test]
 fn a_burst_of_small_revisions_leaves_a_watcher_synced() {
-    let mut world = World::with_reserve(Options::default(), 1 << 20);
+    let mut world = World::new(Options {
+        reserve_bytes: 1 << 20,
+        ..Options::default()
+    });
     let (_sender, mut responses) = watch(&world, 0);
     for _ in 0..1000 {
         world.write(&[Op::Put("pod".into(), "x".into())]);

@@ -30,14 +30,10 @@ pub enum Op {
 
 impl World {
     pub fn new(options: Options) -> World {
-        World::with_reserve(options, 0)
-    }
-
-    pub fn with_reserve(options: Options, reserve_bytes: usize) -> World {
         let backend = Arc::new(FaultyBackend::new(Arc::new(MemoryBackend::new())));
         let (store, writer) = Store::open(backend.clone(), mvcc::Options::default()).unwrap();
         World {
-            hub: Hub::with_reserve(store.clone(), options, reserve_bytes),
+            hub: Hub::new(store.clone(), options),
             backend,
             store,
             writer,

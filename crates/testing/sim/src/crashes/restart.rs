@@ -199,7 +199,7 @@ impl Image {
             clock: Arc::new(SkewedClock::new(self.now, self.rng.clone())),
         };
         let mut process = setup
-            .start(self.now, config, &Outbox::default(), |_| {})
+            .start(self.now, config, &Outbox::default(), |_, _| {})
             .map_err(|error| format!("member failed to start: {error}"))?;
         self.recover(&mut process, &setup.clock)
     }

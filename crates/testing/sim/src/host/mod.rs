@@ -268,28 +268,26 @@ impl Host {
         outbox: &Outbox,
     ) -> Result<(), Error> {
         let mut archive = None;
-        let running = setup.start(now, config, outbox, |options| {
-            options.name.clone_from(&self.flags.name);
-            options.client_urls = vec![self.url.replace("2380", "2379")];
-            options.force_new_cluster = started.is_forced;
+        let running = setup.start(now, config, outbox, |options, resources| {
+            options.raft.leader_priority = self.priority;
+            options.is_replica = self.flags.is_replica;
+            resources.name.clone_from(&self.flags.name);
+            resources.client_urls = vec![self.url.replace("2380", "2379")];
+            resources.force_new_cluster = started.is_forced;
             options.accepted_log_loss = self.flags.accepted_log_loss;
             options.keeps_revision = self.flags.keeps_revision || self.flags.is_earlier;
             archive = self
                 .flags
                 .backup
                 .as_ref()
-                .and_then(|_| Archive::new(&options.registry).ok().map(Arc::new));
-            options.archive = archive.clone().map(archive_source::log_archive);
+                .and_then(|_| Archive::new(&resources.registry).ok().map(Arc::new));
+            resources.archive = archive.clone().map(archive_source::log_archive);
         });
         let process = &*self.process.insert(running.map_err(Error::Fault)?);
         self.volume
             .save_log()
             .map_err(|error| Error::Failed(error.to_string()))?;
         started.directory.record_log()?;
-        process.node.raft().set_leader_priority(self.priority);
-        if self.flags.is_replica {
-            process.node.serve_as_replica();
-        }
         let policy = ReplacementPolicy {
             target_voters: VOTERS,
             replace_after: Duration::from_secs(6),

@@ -19,12 +19,10 @@ use crate::world::disk::Flip;
 use crate::world::time::{MILLI, Nanos, SECOND};
 use std::fs;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 use wal::Dir;
 
 /// Time between two looks at the members.
 const STEP: Nanos = 50 * MILLI;
-const VERIFICATION_INTERVAL: Duration = Duration::from_millis(1500);
 /// Time after the last fault in which all damage must be repaired.
 const REPAIRED_WITHIN: Nanos = 30 * SECOND;
 
@@ -277,8 +275,7 @@ impl Run<'_> {
             self.sim.start_in(host, 0);
         }
         for (number, host) in self.sim.hosts.iter_mut().enumerate() {
-            host.node()
-                .inspect(|node| node.start_verification(VERIFICATION_INTERVAL));
+            host.node().inspect(|node| node.start_verification());
             host.volume.is_cut &= host.serving().is_none();
             if host.volume.dir.join(ARRIVED).exists() {
                 return Err(format!("h{number} was sent a damaged store"));

@@ -12,7 +12,7 @@ use crate::world::transport::{
 use bytes::Bytes;
 use model::LogIndex;
 use model::pb::etcdserverpb as pb;
-use node::{Bootstrap, CorruptionChecks, Handle, Options, SingleThreadedNode};
+use node::{Bootstrap, CorruptionChecks, Handle, Options, Resources, SingleThreadedNode};
 use raft_engine::Checkpoint;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -26,6 +26,8 @@ use tokio::task::AbortHandle;
 
 /// Maximum number of rounds within one event. Remaining work continues in the next turn.
 const ROUNDS_MAX: usize = 16;
+
+const VERIFICATION_INTERVAL: Duration = Duration::from_millis(1500);
 
 /// The parts of a host that a node starts with.
 #[derive(Clone)]
@@ -73,6 +75,63 @@ pub struct TurnResult {
 }
 
 impl NodeSetup {
+    fn options(&self, config: &SimConfig) -> Options {
+        let mut options = Options {
+            raft: raft_engine::Tuning {
+                pre_vote: config.pre_vote,
+                one_round_trip: !config.is_older(self.host),
+                snapshot_count: config.snapshot_count,
+                log_retain_entries: config.catch_up_entries,
+                ..raft_engine::Tuning::default()
+            },
+            wal: wal::Options {
+                segment_bytes: config.segment_bytes,
+                background: false,
+                ..wal::Options::default()
+            },
+            mvcc: mvcc::Options {
+                compaction_hash: true,
+                // Half of the seeds store their small values the way that large ones are stored.
+                large_value_bytes: Some(if config.compaction_batch < 100 { 1 } else { 30 }),
+                // From a cache that the first keys outgrow to one that holds all of them.
+                row_cache_bytes: 16 * config.compaction_batch,
+                ..mvcc::Options::default()
+            },
+            watch: watch::Options {
+                ring_revisions_max: config.ring_revisions,
+                queue_responses_max: config.watch_queue,
+                progress_interval: Duration::from_millis(500),
+                ..watch::Options::default()
+            },
+            heartbeat: Duration::from_nanos(config.heartbeat),
+            election_timeout: Duration::from_nanos(config.election),
+            flush_age: Duration::from_nanos(config.flush_age),
+            request_bytes_max: 1 << 20,
+            compact_when_full: config.plot == Plot::Scenario(Scenario::FullStore),
+            compaction_batch: config.compaction_batch,
+            compaction_pause: Duration::from_millis(10),
+            verify_files_interval: Some(VERIFICATION_INTERVAL),
+            corruption_checks: CorruptionChecks {
+                periodic: Some(Duration::from_secs(1)),
+                compactions: Some(Duration::from_millis(700)),
+            },
+            lease_checkpoint_interval: Duration::from_millis(if config.lease_checkpoints {
+                400
+            } else {
+                10_000
+            }),
+            learners_max: config.learners_max(),
+            version: VERSION.to_owned(),
+            ..Options::for_tests()
+        };
+        // Most requests of several keys are then written in pieces, but not on all members, whose hashes must still agree.
+        if config.plot == Plot::Faults && config.keys.is_multiple_of(2) && self.host != 1 {
+            options.revision_bytes_max = Some(600 * (self.host % 3));
+        }
+        self.set_scenario_options(config, &mut options);
+        options
+    }
+
     fn set_scenario_options(&self, config: &SimConfig, options: &mut Options) {
         let quota = match config.plot {
             Plot::Scenario(Scenario::SmallQuotas) if self.host >= config.members => Scenario::QUOTA,
@@ -89,13 +148,13 @@ impl NodeSetup {
         options.space.alarm_clear_delay = Some(Duration::from_secs(1));
     }
 
-    /// Starts the process with options that `adapt` has changed.
+    /// Starts the process with options and resources that `adapt` has changed.
     pub fn start(
         &self,
         now: Nanos,
         config: &SimConfig,
         outbox: &Outbox,
-        adapt: impl FnOnce(&mut Options),
+        adapt: impl FnOnce(&mut Options, &mut Resources),
     ) -> Result<Process, startup::Fault> {
         let local = self.clock.set(now);
         let transport = SimTransport::new(self.host, outbox.clone(), self.incarnation);
@@ -104,73 +163,28 @@ impl NodeSetup {
             .start_paused(true)
             .build()
             .map_err(startup::Fault::other)?;
-        let stores = self.stores.clone();
-        let mut options = Options {
+        let (stores, store_disk, log_disk) = (self.stores.clone(), self.disk.clone(), self.disk.clone());
+        let mut options = self.options(config);
+        let mut resources = Resources {
             wal_files: Some(Arc::new(self.disk.clone())),
             name: format!("h{}", self.host),
             client_urls: vec![format!("http://h{}:2379", self.host)],
-            heartbeat: Duration::from_nanos(config.heartbeat),
-            election_timeout: Duration::from_nanos(config.election),
-            pre_vote: config.pre_vote,
-            snapshot_count: config.snapshot_count,
-            flush_age: Duration::from_nanos(config.flush_age),
-            snapshot_catchup_entries: config.catch_up_entries,
-            request_bytes_max: 1 << 20,
-            compaction_batch: config.compaction_batch,
-            compaction_pause: Duration::from_millis(10),
-            // Half of the seeds store their small values the way that large ones are stored.
-            large_value_bytes: Some(if config.compaction_batch < 100 { 1 } else { 30 }),
-            // From a cache that the first keys outgrow to one that holds all of them.
-            row_cache_bytes: 16 * config.compaction_batch,
-            watch: watch::Options {
-                ring_revisions_max: config.ring_revisions,
-                queue_responses_max: config.watch_queue,
-                progress_interval: Duration::from_millis(500),
-                ..watch::Options::default()
-            },
-            lease_checkpoint_interval: Duration::from_millis(if config.lease_checkpoints {
-                400
-            } else {
-                10_000
-            }),
-            learners_max: config.learners_max(),
-            version: VERSION.to_owned(),
-            wal: wal::Options {
-                segment_bytes: config.segment_bytes,
-                background: false,
-                fsync: true,
-            },
+            memory_bytes: config.memory_bytes,
+            store_free_bytes: Arc::new(move || Some(store_disk.free_bytes_of_store())),
+            log_disk: config
+                .retains_log
+                .then(|| Arc::new(move || log_disk.space()) as _),
             open_store: Arc::new(move |dir: &Path| crate::world::bit_rot::open(&stores, dir)),
-            environment: Arc::new(node::LimitedMemory(self.clock.clone(), config.memory_bytes)),
-            ..Options::for_tests(self.dir.clone(), self.bootstrap.clone(), transport.clone())
+            environment: self.clock.clone(),
+            ..Resources::for_tests(self.dir.clone(), self.bootstrap.clone(), transport.clone())
         };
-        self.set_scenario_options(config, &mut options);
-        let started = {
-            let _guard = runtime.enter();
-            adapt(&mut options);
-            Handle::launch_single_threaded(options)
-        };
-        let (node, parts) = started?;
-        node.raft().set_one_round_trip(!config.is_older(self.host));
-        if config.plot == Plot::Scenario(Scenario::FullStore) {
-            let disk = self.disk.clone();
-            node.compact_when_full(move || Some(disk.free_bytes_of_store()));
-        }
-        if config.retains_log {
-            let disk = self.disk.clone();
-            node.retain_log(move || disk.space());
-        }
-        // Most requests of several keys are then written in pieces, but not on all members, whose hashes must still agree.
-        if config.plot == Plot::Faults && config.keys.is_multiple_of(2) && self.host != 1 {
-            node.limit_revision_bytes(600 * (self.host % 3));
-        }
+        let guard = runtime.enter();
+        adapt(&mut options, &mut resources);
+        let (node, parts) = Handle::start_single_threaded(options, resources)?;
         if config.corruption_checks {
-            let _guard = runtime.enter();
-            node.start_corruption_checks(CorruptionChecks {
-                periodic: Some(Duration::from_secs(1)),
-                compactions: Some(Duration::from_millis(700)),
-            });
+            node.start_corruption_checks();
         }
+        drop(guard);
         Ok(Process {
             runtime,
             runtime_at: local,
@@ -229,7 +243,7 @@ impl Process {
 
     /// Returns the result with which the process has stopped, or `None` while it is running.
     pub fn outcome(&self) -> Option<Result<(), startup::Fault>> {
-        let stopped = pin!(self.node.stopped_keeping_cause());
+        let stopped = pin!(self.node.stopped());
         match stopped.poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(reason) => Some(reason),
             Poll::Pending => None,

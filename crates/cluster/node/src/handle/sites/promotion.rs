@@ -104,7 +104,7 @@ impl Handle {
             now_ms,
         ));
         if !request.dry_run {
-            let founding = self.node.options.environment.random();
+            let founding = self.node.resources.environment.random();
             let begun = supervisor.begin_promotion(founding, &replicas, revision).await;
             begun.map_err(SiteError::Refused)?;
         }

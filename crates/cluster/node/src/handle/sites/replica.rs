@@ -14,7 +14,6 @@ use crate::state::shared::Shared;
 use model::Rejection;
 use parking_lot::Mutex;
 use seeded_bugs::seeded_bug;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -24,7 +23,6 @@ pub(crate) const REPLICA: &str = "replica";
 
 #[derive(Default)]
 pub(crate) struct ReplicaState {
-    is_enabled: AtomicBool,
     pub lag: Mutex<Lag>,
     /// Whether it has no leader, although it has had the time to find one.
     pub is_stranded: watch::Sender<bool>,
@@ -36,11 +34,7 @@ impl Shared {
     /// Returns whether this member serves the whole API even if it does not vote.
     #[seeded_bug(SiteBug::DemotedMemberRefuses, self.state.cluster().is_site_member(..) => false)]
     pub fn serves_as_learner(&self) -> bool {
-        self.has_replica_flag() || self.state.cluster().is_site_member(self.member)
-    }
-
-    pub fn has_replica_flag(&self) -> bool {
-        self.replica.is_enabled.load(Ordering::Relaxed)
+        self.options.is_replica || self.state.cluster().is_site_member(self.member)
     }
 
     pub fn is_replica(&self) -> bool {
@@ -62,11 +56,6 @@ impl Shared {
 }
 
 impl Handle {
-    /// Lets this member serve the whole API while it is a learner. Call before it serves clients and other members.
-    pub fn serve_as_replica(&self) {
-        self.node.replica.is_enabled.store(true, Ordering::Relaxed);
-    }
-
     /// Completes if this member is a replica that has had no leader for some time since its start. It should then serve
     /// like one that was cut off later, although it is not [ready](Handle::ready), or it could not be promoted.
     pub async fn stranded(&self) {

@@ -75,11 +75,11 @@ impl Handle {
 
     /// A demotion would stop a member that does not know it.
     async fn check_demotions(&self, cluster: &Cluster) -> Result<(), SiteError> {
-        let (options, own) = (&self.node.options, self.member_id());
-        let lacking = first_without(&*options.peers, cluster, own, Capability::SiteChanges).await;
+        let (peers, own) = (&*self.node.resources.peers, self.member_id());
+        let lacking = first_without(peers, cluster, own, Capability::SiteChanges).await;
         let Some(id) = lacking else { return Ok(()) };
         let name = name(cluster, id);
-        Err(match options.peers.version(id).await.is_some() {
+        Err(match peers.version(id).await.is_some() {
             true => SiteError::Refused(format!(
                 "member {name} runs etcd, or Quorate 0.6 with --keep-cluster-version; upgrade or remove it"
             )),
@@ -100,7 +100,7 @@ impl Handle {
             let peers = node.engine.status().peers;
             let has_caught_up = |id: MemberId| {
                 let peer = peers.iter().find(|peer| peer.id == id.0);
-                node.options.peers.connected_for(id).is_some()
+                node.resources.peers.connected_for(id).is_some()
                     && peer.is_some_and(|it| {
                         it.replication == Some(Replication::Replicate) && it.matched >= committed
                     })

@@ -39,7 +39,7 @@ impl World {
         let mut world = World {
             leader: AuthStore::new(tokens()),
             rows: BTreeMap::new(),
-            checks: PasswordChecks::new(member.tokens().clone()),
+            checks: PasswordChecks::new(member.tokens().clone(), 2),
             member,
             passwords: BTreeMap::new(),
             hashed: Arc::default(),

@@ -32,7 +32,7 @@ pub(super) struct AgesFile {
 impl AgesFile {
     pub(super) fn new(node: Arc<NodeInner>) -> AgesFile {
         AgesFile {
-            path: member_dir::join(&node.options.data_dir, member_dir::HISTORY_AGES),
+            path: member_dir::join(&node.resources.data_dir, member_dir::HISTORY_AGES),
             node,
             next_save: Duration::ZERO,
             has_failed: false,

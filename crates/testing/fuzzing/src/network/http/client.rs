@@ -28,7 +28,11 @@ async fn start() -> PathBuf {
     // Never deleted, because the gateway runs until the process ends.
     let dir = crate::scratch::directory().keep();
     let registry = prometheus::Registry::new();
-    let node = Handle::start(options(dir.join("data"), registry.clone())).expect("a member of one starts");
+    let node = Handle::start(
+        node::Options::for_tests(),
+        resources(dir.join("data"), registry.clone()),
+    )
+    .expect("a member of one starts");
     node.ready().await;
     let path = dir.join("socket");
     let socket = UnixListener::bind(&path).expect("a path of our own");
@@ -48,7 +52,7 @@ async fn start() -> PathBuf {
     path
 }
 
-fn options(data_dir: PathBuf, registry: prometheus::Registry) -> node::Options {
+fn resources(data_dir: PathBuf, registry: prometheus::Registry) -> node::Resources {
     let id = MemberId(1);
     let bootstrap = Bootstrap::New {
         member: id,
@@ -60,9 +64,9 @@ fn options(data_dir: PathBuf, registry: prometheus::Registry) -> node::Options {
             ..Default::default()
         }],
     };
-    node::Options {
+    node::Resources {
         registry,
-        ..node::Options::for_tests(data_dir, bootstrap, Arc::new(NoPeers))
+        ..node::Resources::for_tests(data_dir, bootstrap, Arc::new(NoPeers))
     }
 }
 
