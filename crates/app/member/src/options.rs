@@ -4,11 +4,13 @@ use crate::data::etcd_database::backup_source;
 use crate::data::{log_disk, store};
 use crate::process::occupancy::Occupancy;
 use crate::process::system_memory;
+use anyhow::Context;
 use config::address::texts;
 use config::command_line::ETCD_VERSION;
 use config::{AutoCompaction, Config};
 use node::SnapshotSource;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -153,32 +155,49 @@ pub fn gateway_options(config: &Config) -> gateway::Options {
         discovery_service: config.discovery_service,
         certificate_users: config.security.client.has_users(),
         not_serving_on_defragment: config.features.is_enabled("StopGRPCServiceOnDefrag"),
-        snapshot_writer: Some(Arc::new(snapshot)),
         snapshots_without_quorum: crate::cluster::peer_access::gives_snapshots_to_anyone(config),
-        audit: config.audit.options(&config.name),
+        leader_loss_all_clients: config.leader_loss_all_clients,
+        service_prefixes: config.service_prefixes.clone(),
+        console: config.console,
         client_limits: config.limits.clone(),
         version: ETCD_VERSION.to_owned(),
         ..default
     }
 }
 
-/// Returns the options of the console, without the way to other members. Reads the file that the settings name.
-#[allow(
-    clippy::field_reassign_with_default,
-    reason = "the fields depend on the features"
-)]
-pub fn console_options(config: &Config) -> anyhow::Result<gateway::ConsoleOptions> {
-    let mut options = gateway::ConsoleOptions::default();
-    options.enabled = config.console;
-    options.data_dir.clone_from(&config.data_dir);
-    options.memory_limit = system_memory::available() as u64;
-    if let Some(file) = &config.console_descriptors {
-        use anyhow::Context;
-        let context = || format!("cannot use the file {} for --console-descriptors", file.display());
-        let set = std::fs::read(file).with_context(context)?;
-        options.descriptors = Some(gateway::Descriptors::decode(&set).with_context(context)?);
+/// Returns the resources of the gateway that depend only on the settings. Reads the file that they name.
+pub fn gateway_resources(config: &Config) -> anyhow::Result<gateway::Resources> {
+    let descriptors = config.console_descriptors.as_deref().map(read_descriptors);
+    Ok(gateway::Resources {
+        snapshot_writer: Some(Arc::new(snapshot)),
+        audit: config.audit.options(&config.name),
+        listed_members: listed_members(config),
+        memory_in_use: Some(system_memory::anonymous_bytes),
+        memory_limit: system_memory::available(),
+        descriptors: descriptors.transpose()?,
+        data_dir: config.data_dir.clone(),
+        ..gateway::Resources::default()
+    })
+}
+
+fn read_descriptors(file: &Path) -> anyhow::Result<gateway::Descriptors> {
+    let context = || format!("cannot use the file {} for --console-descriptors", file.display());
+    let set = std::fs::read(file).with_context(context)?;
+    gateway::Descriptors::decode(&set).with_context(context)
+}
+
+/// Returns the names of the other members in `--initial-cluster`.
+pub fn listed_members(config: &Config) -> Vec<String> {
+    let listed = membership::InitialCluster::parse(&config.initial_cluster).unwrap_or_default();
+    // A single entry is this member, whatever its name.
+    if listed.members.len() < 2 {
+        return Vec::new();
     }
-    Ok(options)
+    listed
+        .members
+        .into_keys()
+        .filter(|name| *name != config.name)
+        .collect()
 }
 
 /// Returns whether GODEBUG requests logging of request headers, as in programs written in Go.

@@ -9,7 +9,7 @@ use crate::data::repairs::{self, Corrupt};
 use crate::data::{log_disk, store};
 use crate::environment::Process;
 use crate::metrics;
-use crate::options::{console_options, gateway_options, node_options};
+use crate::options::{gateway_options, gateway_resources, listed_members, node_options};
 use crate::process::fd_budget::FdBudget;
 use crate::process::host::Host;
 use crate::process::notify::{PeriodicNotification, ServiceManager};
@@ -45,9 +45,8 @@ type Ended = anyhow::Result<Option<i32>>;
 pub struct Prepared {
     open_store: StoreOpener,
     fd_budget: FdBudget,
-    console: gateway::ConsoleOptions,
+    gateway: gateway::Resources,
     tokens: Arc<auth::Tokens>,
-    rejections: Arc<gateway::Rejections>,
     registry: Registry,
     backup: Option<ContinuousBackup>,
 }
@@ -64,10 +63,9 @@ impl Prepared {
         Ok(Prepared {
             open_store,
             fd_budget,
-            console: console_options(config)?,
+            gateway: gateway_resources(config)?,
             tokens: Arc::new(auth::Tokens::open(&config.auth_token, config.auth_token_ttl)?),
             backup: backup.transpose()?,
-            rejections: Arc::default(),
             registry,
         })
     }
@@ -100,7 +98,7 @@ impl Prepared {
             request_timeout: Duration::from_secs(5) + 2 * config.election_timeout,
             message_bytes_max: (config.request_bytes_max * 4).max(16 << 20),
             connections_max: self.fd_budget.peers - self.fd_budget.probes(),
-            rejections: Arc::clone(&self.rejections),
+            rejections: Arc::clone(&self.gateway.rejections),
             snapshot_rate: 0,
             registry: self.registry.clone(),
         };
@@ -368,9 +366,12 @@ impl Running {
     /// Serves metrics and health checks, and clients as soon as `is_open` is true.
     fn start_gateway(&mut self, config: &Config) {
         let mut options = gateway_options(config);
-        options.console = std::mem::take(&mut self.prepared.console);
-        options.console.exchange = Some(self.status.clone());
-        options.tracer = self.traces.as_ref().map(|traces| Arc::clone(&traces.tracer));
+        options.resources = gateway::Resources {
+            exchange: Some(self.status.clone()),
+            tracer: self.traces.as_ref().map(|traces| Arc::clone(&traces.tracer)),
+            ..self.prepared.gateway.clone()
+        };
+        options.reserved_connections = self.prepared.fd_budget.probes();
         options.limit_connections(self.prepared.fd_budget.clients);
         let clients = self.clients.sockets.drain(..).map(|listener| {
             listener
@@ -379,17 +380,7 @@ impl Running {
         });
         let (clients, (stop, stopped)) = (clients.collect(), oneshot::channel());
         let (node, registry) = (self.node.clone(), self.prepared.registry.clone());
-        let mut more = gateway::MoreOptions::default();
-        more.reserved_connections = self.prepared.fd_budget.probes();
-        more.memory_in_use = Some(crate::system_memory::anonymous_bytes);
-        more.memory_limit = crate::system_memory::available();
-        more.rejections = Arc::clone(&self.prepared.rejections);
-        more.listed_members = listed_members(config);
-        more.service_prefixes.clone_from(&config.service_prefixes);
-        more.leader_loss_all_clients = config.leader_loss_all_clients;
-        let serving = gateway::serve_with(options, more, clients, node, registry, async {
-            drop(stopped.await)
-        });
+        let serving = gateway::serve(options, clients, node, registry, async { drop(stopped.await) });
         self.gateway = Some((stop, tokio::spawn(serving)));
     }
 
@@ -515,20 +506,6 @@ fn failure(node: &Handle, error: Fault, what: &'static str) -> anyhow::Error {
         Some(damage) => error.context(Corrupt(damage)),
         None => error,
     }
-}
-
-/// Returns the names of the other members in `--initial-cluster`.
-fn listed_members(config: &Config) -> Vec<String> {
-    let listed = membership::InitialCluster::parse(&config.initial_cluster).unwrap_or_default();
-    // A single entry is this member, whatever its name.
-    if listed.members.len() < 2 {
-        return Vec::new();
-    }
-    listed
-        .members
-        .into_keys()
-        .filter(|name| *name != config.name)
-        .collect()
 }
 
 fn log_listeners(config: &Config, clients: &ClientListeners) {

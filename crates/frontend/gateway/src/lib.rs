@@ -105,11 +105,11 @@ pub use key_file::enable_import_previews;
 #[doc(hidden)]
 pub use monitor::lone_member_warning;
 pub use options::{
-    Backup, ConsoleOptions, HealthSource, MoreOptions, ObservationSource, Options, SnapshotWriter,
-    StatusExchange, StatusSource, WriteBackup,
+    Backup, HealthSource, ObservationSource, Options, Resources, SnapshotWriter, StatusExchange,
+    StatusSource, WriteBackup,
 };
 pub use rejections::Rejections;
-pub use serve::{serve, serve_with};
+pub use serve::serve;
 pub use serve_service::serve_service;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};
 pub use status::{rejected, status};

@@ -6,6 +6,7 @@ use console::pb::MemberHealth;
 use console::pb::MemberStatus;
 use distributed_tracing::Tracer;
 use model::MemberId;
+use std::fmt;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ pub struct Backup {
 }
 
 /// Gateway options. The defaults are etcd's.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Options {
     /// Number of threads that serve connections, each with its own runtime; at least one.
     pub rpc_threads: usize,
@@ -39,6 +40,8 @@ pub struct Options {
     pub client_memory_max: usize,
     /// Maximum number of client connections. Further ones wait until another closes.
     pub connections_max: usize,
+    /// Connections beyond [`Options::connections_max`], which get only health checks, metrics and the status.
+    pub reserved_connections: usize,
     /// `--max-txn-ops`: maximum number of operations in a transaction.
     pub txn_ops_max: usize,
     /// `--max-concurrent-streams`: maximum number of concurrent calls per HTTP/2 connection, and of concurrent calls
@@ -54,14 +57,16 @@ pub struct Options {
     /// `--leader-loss-timeout`: time without a leader after which requests that need a quorum are refused, so that their
     /// clients use other members; `None` lets them wait for a leader.
     pub leader_loss_timeout: Option<Duration>,
+    /// `--leader-loss-all-clients`: that timeout applies to every client, even during an outage.
+    pub leader_loss_all_clients: bool,
     /// Time that open calls have to finish after shutdown has begun.
     pub drain_timeout: Duration,
     /// `--warning-unary-request-duration`: slower unary calls are logged as `request stats`.
     pub slow_call: Duration,
     /// `--metrics=extensive`: records histograms of call durations.
     pub call_histograms: bool,
-    /// `--enable-distributed-tracing`: receives the spans of calls. Must be that of the node.
-    pub tracer: Option<Arc<Tracer>>,
+    /// `--metrics-service-prefixes`: key prefixes whose services appear in the metrics.
+    pub service_prefixes: Vec<String>,
     /// Prints the headers of HTTP/2 requests to standard error; see `GODEBUG` in docs/configuration.md.
     pub print_headers: bool,
     /// `--enable-grpc-gateway`: serves JSON under `/v3/`.
@@ -74,54 +79,41 @@ pub struct Options {
     pub certificate_users: bool,
     /// Feature `StopGRPCServiceOnDefrag`: the health service reports NOT_SERVING during a defragmentation.
     pub not_serving_on_defragment: bool,
-    /// Creates backups. If `None`, `Maintenance/Snapshot` is unimplemented.
-    pub snapshot_writer: Option<SnapshotWriter>,
     /// Whether a member without a quorum gives a snapshot to a client that has neither a login nor a certificate.
     pub snapshots_without_quorum: bool,
     /// Server version in etcd's numbering, reported by `/version`.
     pub version: String,
     /// `--enable-discovery-service`: serves discovery URLs under `/new` and `/discovery/`.
     pub discovery_service: bool,
-    /// The console service.
-    pub console: ConsoleOptions,
-    /// `audit`: records requests. `None` records nothing.
-    pub audit: Option<audit::Options>,
+    /// `--enable-console`: serves the console.
+    pub console: bool,
     /// `limits`: limits per client.
     pub client_limits: client_limits::Options,
+    /// The parts that are not settings.
+    pub resources: Resources,
 }
 
-/// Further options. [`Options`] cannot get new fields, because programs construct it.
-#[doc(hidden)]
-#[derive(Clone, Default)]
-#[non_exhaustive]
-pub struct MoreOptions {
-    /// `--leader-loss-all-clients`: [`Options::leader_loss_timeout`] applies to every client, even during an outage.
-    pub leader_loss_all_clients: bool,
-    /// Connections beyond [`Options::connections_max`], which get only health checks, metrics and the status.
-    pub reserved_connections: usize,
+/// What a gateway gets from the program that runs it, apart from its node and its listeners.
+#[derive(Clone)]
+pub struct Resources {
+    /// `--enable-distributed-tracing`: receives the spans of calls. Must be that of the node.
+    pub tracer: Option<Arc<Tracer>>,
+    /// Creates backups. If `None`, `Maintenance/Snapshot` is unimplemented.
+    pub snapshot_writer: Option<SnapshotWriter>,
+    /// `audit`: records requests. `None` records nothing.
+    pub audit: Option<audit::Options>,
     /// The names of the other members in `--initial-cluster`.
     pub listed_members: Vec<String>,
-    /// `--metrics-service-prefixes`: key prefixes whose services appear in the metrics.
-    pub service_prefixes: Vec<String>,
     /// Returns the bytes that the process uses. Clients get less memory while these are close to `memory_limit`.
     pub memory_in_use: Option<fn() -> Option<usize>>,
-    /// The bytes that the process may use.
+    /// The bytes that the process may use; 0 if unknown.
     pub memory_limit: usize,
     /// Records the rejections of this member, which the peer port shares.
     pub rejections: Arc<rejections::Rejections>,
-}
-
-/// Options of the console service.
-#[derive(Clone)]
-pub struct ConsoleOptions {
-    /// `--enable-console`: serves it.
-    pub enabled: bool,
     /// `--console-descriptors`: types of Kubernetes objects.
     pub descriptors: Option<console::Descriptors>,
     /// Directory whose disk is shown. Snapshots for slow clients are buffered there.
     pub data_dir: PathBuf,
-    /// Memory that the process may use, in bytes; 0 if unknown.
-    pub memory_limit: u64,
     /// Access to the other members. Without it, only this member has a status.
     pub exchange: Option<Arc<dyn StatusExchange>>,
 }
@@ -173,13 +165,24 @@ pub trait StatusExchange: Send + Sync {
     }
 }
 
-impl Default for ConsoleOptions {
-    fn default() -> ConsoleOptions {
-        ConsoleOptions {
-            enabled: true,
+impl fmt::Debug for Resources {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Resources").finish_non_exhaustive()
+    }
+}
+
+impl Default for Resources {
+    fn default() -> Resources {
+        Resources {
+            tracer: None,
+            snapshot_writer: None,
+            audit: None,
+            listed_members: Vec::new(),
+            memory_in_use: None,
+            memory_limit: 0,
+            rejections: Arc::default(),
             descriptors: None,
             data_dir: PathBuf::from("."),
-            memory_limit: 0,
             exchange: None,
         }
     }
@@ -192,16 +195,18 @@ impl Default for Options {
             request_bytes_max: 1536 * 1024,
             client_memory_max: 1 << 30,
             connections_max: Semaphore::MAX_PERMITS,
+            reserved_connections: 0,
             txn_ops_max: apply::validate::TXN_OPS_MAX,
             concurrent_streams_max: u32::MAX,
             keepalive_interval: Some(Duration::from_secs(2 * 3600)),
             keepalive_timeout: Duration::from_secs(20),
             ping_interval_min: Duration::from_secs(5),
             leader_loss_timeout: Some(Duration::from_secs(3)),
+            leader_loss_all_clients: false,
             drain_timeout: Duration::from_secs(7),
             slow_call: Duration::from_millis(300),
             call_histograms: false,
-            tracer: None,
+            service_prefixes: Vec::new(),
             print_headers: false,
             json: true,
             cors: Vec::new(),
@@ -209,12 +214,11 @@ impl Default for Options {
             certificate_users: false,
             snapshots_without_quorum: false,
             not_serving_on_defragment: false,
-            snapshot_writer: None,
             version: "3.7.1".into(),
             discovery_service: true,
-            console: ConsoleOptions::default(),
-            audit: None,
+            console: true,
             client_limits: client_limits::Options::default(),
+            resources: Resources::default(),
         }
     }
 }

@@ -50,7 +50,7 @@ impl Application for Router {
 
     fn connect(&self, client: Arc<Client>) -> Connection {
         let failover = Failover::new();
-        if self.rpc_thread.shared.more.leader_loss_all_clients {
+        if self.rpc_thread.shared.options.leader_loss_all_clients {
             failover.identify(|| Library::Any);
         }
         Connection {

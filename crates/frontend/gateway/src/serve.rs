@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 use crate::http::discovery::waiters::Waiters;
-use crate::options::{MoreOptions, Options};
+use crate::options::Options;
 use crate::route::Router;
 use crate::services::{SNAPSHOTS_MAX, observations_for_peer};
 use crate::shared::Shared;
@@ -29,6 +29,10 @@ const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Serves clients until `shutdown` resolves, then drains. While draining, no connections are accepted, and long-lived
 /// streams such as watches end at once with `etcdserver: server stopped`. Other calls can finish within
 /// [`Options::drain_timeout`]; connections still open after that are closed. Needs a tokio runtime for the listeners.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "an edge: the console shows how long the member has been running"
+)]
 pub async fn serve(
     options: Options,
     listeners: Vec<Listener>,
@@ -36,37 +40,13 @@ pub async fn serve(
     registry: prometheus::Registry,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), Error> {
-    serve_with(
-        options,
-        MoreOptions::default(),
-        listeners,
-        node,
-        registry,
-        shutdown,
-    )
-    .await
-}
-
-/// Like [`serve`], with further options.
-#[doc(hidden)]
-#[expect(
-    clippy::disallowed_methods,
-    reason = "an edge: the console shows how long the member has been running"
-)]
-pub async fn serve_with(
-    options: Options,
-    more: MoreOptions,
-    listeners: Vec<Listener>,
-    node: node::Handle,
-    registry: prometheus::Registry,
-    shutdown: impl Future<Output = ()>,
-) -> Result<(), Error> {
-    let transport = Transport::new(options.clone(), Arc::clone(&more.rejections));
+    let resources = &options.resources;
+    let transport = Transport::new(options.clone(), Arc::clone(&resources.rejections));
     transport
         .memory
         .share_with(node.watch_hub().excess_watcher_bytes());
-    if let Some(used) = more.memory_in_use {
-        transport.memory.keep_process_within(more.memory_limit, used);
+    if let Some(used) = resources.memory_in_use {
+        transport.memory.keep_process_within(resources.memory_limit, used);
     }
     let (leaderless_sender, leaderless) = watch::channel(false);
     let counters: Vec<_> = (0..options.rpc_threads.max(1))
@@ -97,13 +77,12 @@ pub async fn serve_with(
         queries: Default::default(),
         #[cfg(feature = "console")]
         previews: Default::default(),
-        monitor: Monitor::new(node.clone(), observed, monitor_options(&options, &more, started)),
+        monitor: Monitor::new(node.clone(), observed, monitor_options(&options, started)),
         load: Default::default(),
         password_changes: Default::default(),
         slow_requests: SlowRequests::default(),
         started,
         options,
-        more,
         registry,
         phase: transport.phase.subscribe(),
         leaderless,
@@ -138,7 +117,7 @@ pub async fn serve_with(
         transport,
         routers,
         listeners,
-        shared.more.reserved_connections,
+        shared.options.reserved_connections,
         shutdown,
     )
     .await?;
@@ -152,26 +131,26 @@ pub async fn serve_with(
     Ok(())
 }
 
-fn monitor_options(options: &Options, more: &MoreOptions, started: Instant) -> monitor::Options {
-    let console = &options.console;
+fn monitor_options(options: &Options, started: Instant) -> monitor::Options {
+    let resources = &options.resources;
     monitor::Options {
-        records: console.enabled,
-        data_dir: console.data_dir.clone(),
-        memory_limit: console.memory_limit,
-        listed_members: more.listed_members.clone(),
-        service_prefixes: more.service_prefixes.clone(),
-        peers: console
+        records: options.console,
+        data_dir: resources.data_dir.clone(),
+        memory_limit: resources.memory_limit as u64,
+        listed_members: resources.listed_members.clone(),
+        service_prefixes: options.service_prefixes.clone(),
+        peers: resources
             .exchange
             .clone()
             .map(|exchange| Box::new(Exchange(exchange)) as _),
-        rejections: Arc::clone(&more.rejections),
+        rejections: Arc::clone(&resources.rejections),
         started,
     }
 }
 
 /// Lets the consoles of the other members ask this one, for as long as it runs.
 fn answer_peers(shared: &Arc<Shared>) {
-    let Some(exchange) = &shared.options.console.exchange else {
+    let Some(exchange) = &shared.options.resources.exchange else {
         return;
     };
     let monitor = Arc::downgrade(&shared.monitor);

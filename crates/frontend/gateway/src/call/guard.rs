@@ -42,7 +42,7 @@ impl RpcMetricsGuard {
         trace_parent: impl FnOnce() -> Option<&'a [u8]>,
     ) -> RpcMetricsGuard {
         rpc_thread.counters.started(method);
-        let tracer = rpc_thread.shared.options.tracer.as_ref();
+        let tracer = rpc_thread.shared.options.resources.tracer.as_ref();
         let trace = tracer.and_then(|tracer| {
             let parent = trace_parent().and_then(RemoteParent::parse);
             tracer.start_call(parent).map(Box::new)
@@ -103,7 +103,7 @@ impl RpcMetricsGuard {
     ) {
         let shared = &self.rpc_thread.shared;
         let stats = stats.as_ref();
-        if let (Some(tracer), Some(call)) = (&shared.options.tracer, self.trace.take()) {
+        if let (Some(tracer), Some(call)) = (&shared.options.resources.tracer, self.trace.take()) {
             call_trace::record(tracer, shared, &call, (self.method, code), took, stats);
         }
         if is_slow {

@@ -50,7 +50,7 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
         Ok(method) => method,
         Err(unknown) => return error_response(Status::unimplemented(unknown.0)),
     };
-    if method.service().belongs_to_console() && !rpc_thread.shared.options.console.enabled {
+    if method.service().belongs_to_console() && !rpc_thread.shared.options.console {
         let unknown = format!("unknown service {}", method.service().name());
         return error_response(Status::unimplemented(unknown));
     }

@@ -40,7 +40,7 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
     let shared = &connection.rpc_thread.shared;
     let options = &shared.options;
     let record = |reason: &str| {
-        shared.more.rejections.record(Rejected {
+        shared.options.resources.rejections.record(Rejected {
             kind: Kind::Permission,
             request: "request over HTTP",
             keys: None,

@@ -82,16 +82,16 @@ async fn route(connection: &Connection, request: Request<ClientBody>) -> Respons
             health::probe(shared, request.method(), request.uri()).await
         }
         // The client port may require a certificate, which a browser lacks.
-        _ if is_metrics_only && shared.options.console.enabled && console::is_console_path(path) => {
+        _ if is_metrics_only && shared.options.console && console::is_console_path(path) => {
             console::manual(request.method(), path, request.headers())
         }
         _ if is_metrics_only => not_found(),
         "/version" => version(connection, request.method()),
         "/debug/vars" => metrics::debug_vars(),
-        _ if shared.options.console.enabled && console::is_console_path(path) => {
+        _ if shared.options.console && console::is_console_path(path) => {
             console::handle(request.method(), path, request.headers(), shared.options.json)
         }
-        _ if shared.options.console.enabled && console::is_browser_at_root(path, request.headers()) => {
+        _ if shared.options.console && console::is_browser_at_root(path, request.headers()) => {
             console::handle(request.method(), path, request.headers(), shared.options.json)
         }
         _ if access::is_discovery_path(path) => discovery::handle(connection, request).await,

@@ -119,7 +119,7 @@ impl KeepAlives {
             Some(Kind::Token) if self.library.logs_in_for_streams() => Kind::Token,
             Some(_) => Kind::Credentials,
         };
-        self.shared.more.rejections.record(Rejected {
+        self.shared.options.resources.rejections.record(Rejected {
             kind,
             request: "lease renewal",
             keys: None,
@@ -134,7 +134,8 @@ impl KeepAlives {
             (Some(Ok(caller)), _) => caller.username,
             (_, Credentials::Token(token)) => self
                 .shared
-                .more
+                .options
+                .resources
                 .rejections
                 .user_of_dead_token(token, self.client.user()),
             _ => String::new(),

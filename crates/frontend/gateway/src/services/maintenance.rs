@@ -92,7 +92,7 @@ impl maintenance_server::Maintenance for Maintenance {
         request: Request<pb::SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
         let caller = self.0.root_caller(&request).await?;
-        let Some(writer) = self.0.options.snapshot_writer.clone() else {
+        let Some(writer) = self.0.options.resources.snapshot_writer.clone() else {
             return Err(Status::unimplemented(
                 "snapshots are not supported by this server",
             ));

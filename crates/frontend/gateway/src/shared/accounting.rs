@@ -33,7 +33,7 @@ impl Accounting {
     /// Returns `None` if no option needs accounts.
     pub fn start(options: &Options, registry: &Registry) -> Result<Option<Accounting>, Error> {
         let limiter = ClientLimiter::new(&options.client_limits, registry)?;
-        let audit = options.audit.as_ref();
+        let audit = options.resources.audit.as_ref();
         let audit_log = audit.map(|audit| AuditLog::start(audit, registry)).transpose()?;
         let is_used = limiter.is_some() || audit_log.is_some();
         Ok(is_used.then_some(Accounting { limiter, audit_log }))

@@ -24,7 +24,7 @@ mod token_waiters;
 pub(crate) mod turns;
 
 use crate::http::discovery::waiters::Waiters;
-use crate::options::{MoreOptions, Options};
+use crate::options::Options;
 use crate::transport::client::Phase;
 use accounting::Accounting;
 use admission::memory::MemoryAccount;
@@ -43,7 +43,6 @@ use tokio::sync::{Semaphore, watch};
 pub(crate) struct Shared {
     pub node: node::Handle,
     pub options: Options,
-    pub more: MoreOptions,
     pub metrics: Metrics,
     pub registry: prometheus::Registry,
     pub phase: watch::Receiver<Phase>,

@@ -53,7 +53,7 @@ impl Shared {
             && !auth.has_same_credentials(admitted)
         {
             // The token no longer names its user.
-            self.more.rejections.user_of_dead_token(token, user);
+            self.options.resources.rejections.user_of_dead_token(token, user);
             return Err(rejected(Rejection::InvalidAuthToken));
         }
         Ok(())

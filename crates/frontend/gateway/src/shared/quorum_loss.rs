@@ -209,7 +209,8 @@ pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
         let decision = detector.update(has_leader, started.elapsed());
         let cause = match decision {
             Decision::Refuse
-                if !shared.more.leader_loss_all_clients && shared.node.raft().health().others_lack_quorum =>
+                if !shared.options.leader_loss_all_clients
+                    && shared.node.raft().health().others_lack_quorum =>
             {
                 Some(Cause::Outage)
             }

@@ -81,7 +81,7 @@ impl Shared {
         let Some(kind) = kind_of(status) else {
             return;
         };
-        self.more.rejections.record(Rejected {
+        self.options.resources.rejections.record(Rejected {
             kind,
             request,
             keys: keys.map(describe),
@@ -100,7 +100,7 @@ impl Shared {
                 format!("{} (no such user)", cause.message()),
             ),
         };
-        self.more.rejections.record(Rejected {
+        self.options.resources.rejections.record(Rejected {
             kind: Kind::Credentials,
             request: "login",
             keys: None,
@@ -114,7 +114,7 @@ impl Shared {
     pub(crate) fn user_of(&self, credentials: &Credentials) -> String {
         match (self.identify_now(credentials), credentials) {
             (Some(Ok(caller)), _) => caller.username,
-            (_, Credentials::Token(token)) => self.more.rejections.user_of_dead_token(token, ""),
+            (_, Credentials::Token(token)) => self.options.resources.rejections.user_of_dead_token(token, ""),
             _ => String::new(),
         }
     }

@@ -29,10 +29,13 @@ impl Output {
     pub fn options(&self, rules: Vec<Rule>) -> Options {
         let output = self.clone();
         Options {
-            audit: Some(audit::Options {
-                policy: Policy(rules),
-                open: Arc::new(move || Ok(Box::new(output.clone()))),
-            }),
+            resources: gateway::Resources {
+                audit: Some(audit::Options {
+                    policy: Policy(rules),
+                    open: Arc::new(move || Ok(Box::new(output.clone()))),
+                }),
+                ..Default::default()
+            },
             ..Default::default()
         }
     }

@@ -5,7 +5,7 @@ use crate::http::send;
 use crate::support::{Server, enable_auth, put, rejection, within};
 use api::quorate::console::v1::console_client::ConsoleClient;
 use futures::TryStreamExt;
-use gateway::{ConsoleOptions, Options};
+use gateway::Options;
 use http::{Request, StatusCode};
 use model::pb::etcdserverpb as etcd;
 use model::pb::quorate::console::v1::*;
@@ -437,10 +437,7 @@ async fn all_methods_are_available_as_json() {
 #[tokio::test]
 async fn the_service_can_be_turned_off() {
     let server = Server::with(Options {
-        console: ConsoleOptions {
-            enabled: false,
-            ..ConsoleOptions::default()
-        },
+        console: false,
         ..Options::default()
     })
     .await;

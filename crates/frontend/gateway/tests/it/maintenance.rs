@@ -163,13 +163,16 @@ async fn downgrades_are_validated() {
 #[tokio::test]
 async fn snapshots_end_with_a_checksum() {
     let options = gateway::Options {
-        snapshot_writer: Some(Arc::new(|source| {
-            let revision = mvcc::Read::revision(&*source.view);
-            Ok(gateway::Backup {
-                bytes: 100 * 1024,
-                write: Box::new(move |out| out.write_all(&vec![revision.0 as u8; 100 * 1024])),
-            })
-        })),
+        resources: gateway::Resources {
+            snapshot_writer: Some(Arc::new(|source| {
+                let revision = mvcc::Read::revision(&*source.view);
+                Ok(gateway::Backup {
+                    bytes: 100 * 1024,
+                    write: Box::new(move |out| out.write_all(&vec![revision.0 as u8; 100 * 1024])),
+                })
+            })),
+            ..Default::default()
+        },
         ..Default::default()
     };
     let server = Server::with(options).await;
@@ -224,16 +227,19 @@ async fn snapshots_end_with_a_checksum() {
 #[tokio::test]
 async fn concurrent_snapshots_are_limited() {
     let options = gateway::Options {
-        snapshot_writer: Some(Arc::new(|_| {
-            Ok(gateway::Backup {
-                bytes: 1 << 40,
-                write: Box::new(|out| {
-                    loop {
-                        out.write_all(&[0; 1 << 15])?;
-                    }
-                }),
-            })
-        })),
+        resources: gateway::Resources {
+            snapshot_writer: Some(Arc::new(|_| {
+                Ok(gateway::Backup {
+                    bytes: 1 << 40,
+                    write: Box::new(|out| {
+                        loop {
+                            out.write_all(&[0; 1 << 15])?;
+                        }
+                    }),
+                })
+            })),
+            ..Default::default()
+        },
         ..Default::default()
     };
     let server = Server::with(options).await;

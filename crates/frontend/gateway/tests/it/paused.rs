@@ -53,19 +53,22 @@ async fn a_paused_snapshot_gives_up_its_view_when_much_history_is_compacted() {
     let (views, view) = std::sync::mpsc::channel();
     let dir = tempfile::tempdir().unwrap();
     let mut options = gateway::Options {
-        snapshot_writer: Some(Arc::new(move |source| {
-            views.send(Arc::downgrade(&source.view)).unwrap();
-            Ok(gateway::Backup {
-                bytes: 256 * 40_001,
-                write: Box::new(move |out| {
-                    let _view = source.view;
-                    contents().try_for_each(|part| out.write_all(&part))
-                }),
-            })
-        })),
+        resources: gateway::Resources {
+            snapshot_writer: Some(Arc::new(move |source| {
+                views.send(Arc::downgrade(&source.view)).unwrap();
+                Ok(gateway::Backup {
+                    bytes: 256 * 40_001,
+                    write: Box::new(move |out| {
+                        let _view = source.view;
+                        contents().try_for_each(|part| out.write_all(&part))
+                    }),
+                })
+            })),
+            ..Default::default()
+        },
         ..Default::default()
     };
-    options.console.data_dir = dir.path().to_owned();
+    options.resources.data_dir = dir.path().to_owned();
     let server = Server::with(options).await;
     let mut client = server.maintenance().await;
     let blobs = client

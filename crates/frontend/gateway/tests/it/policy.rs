@@ -447,12 +447,15 @@ async fn auth_error(server: &Server, path: &str, request: &[u8], token: Option<&
 /// Starts a server with keys, leases, and the users root, ada (keys under `a/`) and tim (no permissions).
 async fn start_server(auth: bool) -> (Server, Leases) {
     let server = Server::with(gateway::Options {
-        snapshot_writer: Some(Arc::new(|_| {
-            Ok(gateway::Backup {
-                bytes: 0,
-                write: Box::new(|_| Ok(())),
-            })
-        })),
+        resources: gateway::Resources {
+            snapshot_writer: Some(Arc::new(|_| {
+                Ok(gateway::Backup {
+                    bytes: 0,
+                    write: Box::new(|_| Ok(())),
+                })
+            })),
+            ..Default::default()
+        },
         ..gateway::Options::default()
     })
     .await;

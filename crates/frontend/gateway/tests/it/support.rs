@@ -77,7 +77,7 @@ impl Server {
         let data = tempfile::tempdir().unwrap();
         let registry = prometheus::Registry::new();
         let mut resources = resources(&data, registry.clone());
-        resources.tracer.clone_from(&options.tracer);
+        resources.tracer.clone_from(&options.resources.tracer);
         let mut node_options = node::Options::for_tests();
         change(&mut node_options, &mut resources);
         let node = Handle::start(node_options, resources).unwrap();

@@ -333,13 +333,16 @@ async fn streams_end_when_their_user_loses_the_permission() {
         out.write_all(&[0; 512])?;
     };
     let server = Server::with(Options {
-        snapshot_writer: Some(Arc::new(move |_| {
-            let write = Box::new(endless);
-            Ok(Backup {
-                bytes: 1 << 40,
-                write,
-            })
-        })),
+        resources: gateway::Resources {
+            snapshot_writer: Some(Arc::new(move |_| {
+                let write = Box::new(endless);
+                Ok(Backup {
+                    bytes: 1 << 40,
+                    write,
+                })
+            })),
+            ..Default::default()
+        },
         ..Options::default()
     })
     .await;

@@ -13,7 +13,10 @@ const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 async fn start(per_million: u32) -> (Server, Arc<Tracer>) {
     let tracer = Arc::new(Tracer::new(per_million));
     let options = Options {
-        tracer: Some(tracer.clone()),
+        resources: gateway::Resources {
+            tracer: Some(tracer.clone()),
+            ..Default::default()
+        },
         ..Options::default()
     };
     (Server::with(options).await, tracer)

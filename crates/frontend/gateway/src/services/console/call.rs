@@ -255,7 +255,7 @@ impl Host for MemberHost {
     }
 
     fn descriptors(&self) -> Option<Descriptors> {
-        self.shared.options.console.descriptors.clone()
+        self.shared.options.resources.descriptors.clone()
     }
 
     fn times(&self, changes: &[Change]) -> Vec<RevisionTime> {

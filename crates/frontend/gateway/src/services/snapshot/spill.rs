@@ -61,7 +61,7 @@ impl<'a> Spill<'a> {
         if compacted.saturating_sub(self.compacted_bytes) <= files_bytes.max(HISTORY_BYTES_MIN) {
             return Ok(None);
         }
-        let dir = &self.shared.options.console.data_dir;
+        let dir = &self.shared.options.resources.data_dir;
         let (free_bytes, _) = monitor::disk(dir)?;
         // A full disk would stop the member.
         if free_bytes as u64 / 2 < files_bytes {

@@ -44,7 +44,7 @@ pub(super) async fn preview(
         let (shared, charge) = (local.shared, local.charge);
         let limits = PreviewLimits {
             writes_max: shared.options.txn_ops_max,
-            temp_dir: &shared.options.console.data_dir,
+            temp_dir: &shared.options.resources.data_dir,
             reserve: &|bytes| charge.resize(bytes).is_ok(),
         };
         restore_prefix::preview_rollback(local, &request, &limits)

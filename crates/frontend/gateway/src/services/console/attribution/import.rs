@@ -37,7 +37,7 @@ fn run(
             false => Err(PreviewError::too_large()),
         },
         is_stopped: local.is_stopped,
-        temp_dir: &shared.options.console.data_dir,
+        temp_dir: &shared.options.resources.data_dir,
     };
     let upload = Upload::parse_in_child(request, &limits)?;
     let response = upload.preview(local, shared.options.txn_ops_max, limits.temp_dir)?;

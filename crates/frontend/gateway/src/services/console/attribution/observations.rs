@@ -17,7 +17,7 @@ pub(super) async fn of_peers(
     shared: &Shared,
     request: &pb::ObservationsRequest,
 ) -> (Vec<pb::Observations>, Vec<u64>) {
-    let exchange = shared.options.console.exchange.as_deref();
+    let exchange = shared.options.resources.exchange.as_deref();
     let fetch = |id| async move {
         let fetched = exchange?.fetch_observations(id, request.clone());
         let observations = tokio::time::timeout(FETCH_TIMEOUT, fetched).await.ok()??;
