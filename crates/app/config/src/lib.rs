@@ -1,7 +1,8 @@
 //! Flags, variables and configuration files, read into a checked [`Config`].
 //!
 //! To add a setting, add a row to the table in `flag/table.rs`. That generates its flag, variable, key and help, and a
-//! typed field of [`flag::Values`], from which [`Config`] is built.
+//! typed field of [`flag::Values`], from which [`Config`] is built. `config/owners.rs` puts the values for the node and
+//! the gateway into their options. CONTRIBUTING.md has the steps.
 
 pub mod address;
 mod cli;
@@ -22,5 +23,5 @@ pub mod value;
 mod volumes;
 
 pub use cli::{arguments, command_line, commands, suggest};
-pub use config::{AutoCompaction, Backup, Config, Engine, Storage};
+pub use config::{Backup, Config};
 pub use sections::{discover, feature, tls_config, trace_settings};

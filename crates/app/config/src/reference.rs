@@ -99,6 +99,9 @@ fn example(flag: &Flag) -> (String, &'static [(&'static str, &'static str)]) {
         "listen-client-urls" => ("http://127.0.0.1:7", &[("advertise-client-urls", "http://a:1")]),
         "initial-cluster" => ("default=http://a:7", &[]),
         "election-timeout" => ("7000", &[]),
+        // Its default depends on the machine, and can be 7.
+        "max-password-checks" => ("77", &[]),
+        "compact-hash-check-time" => ("", &[("feature-gates", "CompactHashCheck=true")]),
         "unsafe-allow" => ("keep-revision", &[]),
         "discovery-srv-name" => ("x", &[("discovery-srv", "example.com")]),
         "discovery-user" => ("a:b", registry),

@@ -84,7 +84,7 @@ pub fn load(
         effective.allow_default_advertise_url();
     }
     let mut config = Config::from_settings(&effective)?;
-    config.keep_etcd_version =
+    config.node.keep_cluster_version |=
         variable(KEEP_ETCD_VERSION) == Some("true") && !settings.is_set("keep-cluster-version");
     let open_doors = [
         Unsafe::PlainListener,
@@ -96,6 +96,7 @@ pub fn load(
             "{door} switches a protection off; remove it when you no longer need it"
         ));
     }
+    config.node.keeps_revision = unsafe_allow.allows(Unsafe::KeepRevision);
     config.unsafe_allow = unsafe_allow;
     config.finds_data = variable(FIND_DATA).and_then(value::boolean) == Some(true);
     if config.finds_data {
@@ -275,7 +276,7 @@ mod tests {
             ("ETCD_CORS", ""),
         ];
         let config = with_file("name: a", "--name a --max-txn-ops 7 --pre-vote=false", &variables).unwrap();
-        assert_eq!((&*config.name, config.pre_vote), ("a", true));
+        assert_eq!((&*config.name, config.node.raft.pre_vote), ("a", true));
         let end = "ignoring --max-txn-ops, --pre-vote, ETCD_DISCOVERY_PASSWORD";
         assert!(
             matches!(&config.warnings[..], [only] if only.ends_with(end)),
@@ -294,7 +295,10 @@ mod tests {
             Vec::from_iter(config.unsafe_allow.iter()),
             [KeepRevision, PartialBootstrap]
         );
-        assert_eq!((config.accepted_log_loss, config.unused_member_id), (7, Some(10)));
+        assert_eq!(
+            (config.node.accepted_log_loss, config.unused_member_id),
+            (7, Some(10))
+        );
         let variables = [
             (UnsafeAllow::VARIABLE, "keep-revision"),
             ("ETCD_UNSAFE_ACCEPT_LOG_LOSS", "8"),
@@ -302,7 +306,7 @@ mod tests {
         assert!(variables.iter().all(|(name, _)| is_read(name)));
         let config = with_file("unsafe-accept-log-loss: 3", "", &variables).unwrap();
         assert_eq!(
-            (config.unsafe_allow.allows(KeepRevision), config.accepted_log_loss),
+            (config.node.keeps_revision, config.node.accepted_log_loss),
             (true, 8)
         );
     }
@@ -312,7 +316,8 @@ mod tests {
         let keeps = |text, value| {
             with_file(text, "", &[(KEEP_ETCD_VERSION, value)])
                 .unwrap()
-                .keep_etcd_version
+                .node
+                .keep_cluster_version
         };
         assert!(keeps("name: a", "true"));
         assert!(!keeps("name: a", "false"));

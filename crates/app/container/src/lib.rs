@@ -62,11 +62,11 @@ fn await_cluster(config: &mut Config, target_voters: usize) {
     config.join = true;
     config.restore_on_start = false;
     // Any other server exits if no member responds.
-    if !config.replica {
+    if !config.node.is_replica {
         config.replacement.get_or_insert(ReplacementPolicy {
             target_voters,
             replace_after: Duration::from_secs(3600),
-            learners_max: config.learners_max,
+            learners_max: config.node.learners_max,
         });
     }
 }

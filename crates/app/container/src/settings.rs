@@ -24,8 +24,8 @@ pub(super) fn assignments(flags: &[String], engines: Engines) -> Result<String, 
     let mut given = from_flags(flags, engines);
     let has_default_dir =
         file.is_empty() && given.add_environment(variables).is_ok() && given.get("data-dir").is_empty();
-    let joins_by_itself = config.replica || config.replacement.is_some();
-    let engine = config.engine();
+    let joins_by_itself = config.node.is_replica || config.replacement.is_some();
+    let engine = config.engine;
     for (name, value) in [
         ("name", config.name),
         ("data_dir", config.data_dir.display().to_string()),

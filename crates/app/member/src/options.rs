@@ -1,18 +1,16 @@
-//! Translates the configuration into the options of the node and the gateway.
+//! Adds to the configured options what only a running process knows: the size of its machine, and its files.
 
 use crate::data::etcd_database::backup_source;
 use crate::data::{log_disk, store};
 use crate::process::occupancy::Occupancy;
 use crate::process::system_memory;
 use anyhow::Context;
+use config::Config;
 use config::address::texts;
-use config::command_line::ETCD_VERSION;
-use config::{AutoCompaction, Config};
 use node::SnapshotSource;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 pub fn start_settings(config: &Config) -> startup::Settings {
     let mut settings = startup::Settings::default();
@@ -30,10 +28,10 @@ pub fn start_settings(config: &Config) -> startup::Settings {
     settings.force_new_cluster = config.force_new_cluster;
     settings.restore_on_start = config.restore_on_start && config.backup.is_some();
     settings.target_voters = config.replacement.map(|policy| policy.target_voters);
-    settings.is_replica = config.replica;
-    settings.learners_max = config.learners_max;
+    settings.is_replica = config.node.is_replica;
+    settings.learners_max = config.node.learners_max;
     settings.auto_repair = config.auto_repair;
-    settings.campaigns_early = config.election_tick_advance;
+    settings.campaigns_early = config.node.raft.initial_election_tick_advance;
     settings.keeps_placeholder = crate::data::data_dir::is_run_by_k0s();
     settings.has_random_ports = config
         .listen_peer
@@ -44,7 +42,7 @@ pub fn start_settings(config: &Config) -> startup::Settings {
 
 /// Returns the options of the node, with the sizes that depend on this machine.
 pub fn node_options(config: &Config, occupancy: &Occupancy) -> node::Options {
-    let mut options = configured(config);
+    let mut options = config.node.clone();
     options.raft.kept_segments = log_disk::KEPT_SEGMENTS;
     occupancy.adapt_log(&mut options.wal);
     options.mvcc.row_cache_bytes = store::row_cache_bytes(config);
@@ -52,67 +50,6 @@ pub fn node_options(config: &Config, occupancy: &Occupancy) -> node::Options {
     options.watch.watcher_bytes_max = watcher_bytes_max(config);
     crate::cluster::inherited_quota::load(config, &mut options);
     options
-}
-
-fn configured(config: &Config) -> node::Options {
-    let default = node::Options::default();
-    let mut mvcc = default.mvcc;
-    mvcc.compaction_hash = config.features.is_enabled("CompactHashCheck");
-    node::Options {
-        raft: node::RaftTuning {
-            pre_vote: config.pre_vote,
-            initial_election_tick_advance: config.election_tick_advance,
-            leader_priority: config.leader_priority,
-            auto_handover: config.auto_handover,
-            one_round_trip: config.one_round_trip,
-            snapshot_count: config.snapshot_count,
-            log_retain_entries: config.catchup_entries,
-            ..default.raft
-        },
-        wal: wal::Options {
-            fsync: !config.unsafe_no_fsync,
-            ..default.wal
-        },
-        mvcc,
-        watch: watch::Options {
-            progress_interval: config.progress_interval,
-            ..default.watch
-        },
-        is_replica: config.replica,
-        keeps_revision: config.unsafe_allow.allows(support::Unsafe::KeepRevision),
-        accepted_log_loss: config.accepted_log_loss,
-        heartbeat: config.heartbeat,
-        election_timeout: config.election_timeout,
-        slow_apply: config.warn_apply,
-        request_bytes_max: config.request_bytes_max,
-        txn_keys_max: config.txn_keys_max,
-        quota_bytes: config.quota_bytes,
-        compact_when_full: config.compact_when_full,
-        space: config.space.clone(),
-        learners_max: config.learners_max,
-        strict_reconfig_check: config.strict_reconfig_check,
-        keep_cluster_version: config.keep_cluster_version,
-        keep_etcd_version: config.keep_etcd_version,
-        auto_compaction: match config.auto_compaction {
-            AutoCompaction::Off => node::AutoCompaction::Off,
-            AutoCompaction::Periodic(period) => node::AutoCompaction::Periodic(period),
-            AutoCompaction::Revisions(revisions) => node::AutoCompaction::Revisions(revisions),
-        },
-        compaction_batch: config.compaction_batch,
-        compaction_pause: config.compaction_pause,
-        defrag_threshold: config.defrag_threshold,
-        verify_files_interval: Some(config.verify_files_interval).filter(|interval| !interval.is_zero()),
-        corruption_checks: node::CorruptionChecks {
-            periodic: Some(config.corrupt_check_interval).filter(|interval| !interval.is_zero()),
-            compactions: (config.features.is_enabled("CompactHashCheck"))
-                .then_some(config.compact_hash_check_interval),
-        },
-        version: ETCD_VERSION.to_owned(),
-        bcrypt_cost: config.bcrypt_cost,
-        password_checks_max: config.password_checks_max.unwrap_or(default.password_checks_max),
-        password_cache_size: config.password_cache_size,
-        ..default
-    }
 }
 
 /// Returns the memory for watchers: the half that the store and the clients leave, less what the member itself needs during
@@ -124,44 +61,16 @@ fn watcher_bytes_max(config: &Config) -> usize {
     left.max(config.client_memory_bytes.saturating_mul(2))
 }
 
+/// Returns the options of the gateway, without its resources.
 pub fn gateway_options(config: &Config) -> gateway::Options {
-    let default = gateway::Options::default();
     gateway::Options {
-        rpc_threads: if config.rpc_threads == 0 {
-            default.rpc_threads
-        } else {
-            config.rpc_threads
-        },
         client_memory_max: match config.client_memory_bytes {
             0 => system_memory::share_of_clients(1),
             bytes => bytes,
         },
-        request_bytes_max: config.request_bytes_max,
-        txn_ops_max: config.txn_ops_max,
-        concurrent_streams_max: config.concurrent_streams_max,
-        // Keepalive pings are disabled if either setting is zero.
-        keepalive_interval: Some(config.keepalive_interval)
-            .filter(|interval| !interval.is_zero() && !config.keepalive_timeout.is_zero()),
-        keepalive_timeout: config.keepalive_timeout,
-        ping_interval_min: config.ping_interval_min,
-        leader_loss_timeout: config.leader_loss_timeout,
-        drain_timeout: Duration::from_secs(5) + 2 * config.election_timeout,
-        slow_call: config.warn_request,
-        call_histograms: config.extensive_metrics,
         print_headers: prints_headers(),
-        json: config.json_gateway,
-        cors: config.cors.clone(),
-        hosts: config.hosts.clone(),
-        discovery_service: config.discovery_service,
-        certificate_users: config.security.client.has_users(),
-        not_serving_on_defragment: config.features.is_enabled("StopGRPCServiceOnDefrag"),
         snapshots_without_quorum: crate::cluster::peer_access::gives_snapshots_to_anyone(config),
-        leader_loss_all_clients: config.leader_loss_all_clients,
-        service_prefixes: config.service_prefixes.clone(),
-        console: config.console,
-        client_limits: config.limits.clone(),
-        version: ETCD_VERSION.to_owned(),
-        ..default
+        ..config.gateway.clone()
     }
 }
 

@@ -94,9 +94,9 @@ impl Prepared {
             connector,
             authenticator: Some(authenticator),
             snapshot_dir: config.data_dir.join("member/received"),
-            connect_timeout: Duration::from_secs(1) + config.election_timeout,
-            request_timeout: Duration::from_secs(5) + 2 * config.election_timeout,
-            message_bytes_max: (config.request_bytes_max * 4).max(16 << 20),
+            connect_timeout: Duration::from_secs(1) + config.node.election_timeout,
+            request_timeout: Duration::from_secs(5) + 2 * config.node.election_timeout,
+            message_bytes_max: (config.node.request_bytes_max * 4).max(16 << 20),
             connections_max: self.fd_budget.peers - self.fd_budget.probes(),
             rejections: Arc::clone(&self.gateway.rejections),
             snapshot_rate: 0,
@@ -171,7 +171,7 @@ impl Running {
                 local_member: started.identity.member,
                 connector: connector.clone(),
                 authenticator: authenticator.clone(),
-                replica_runtime: config.replica.then(tokio::runtime::Handle::current),
+                replica_runtime: config.node.is_replica.then(tokio::runtime::Handle::current),
             }),
             transport: Arc::new(peers.clone()),
             environment: Arc::new(node::SystemEnvironment),
@@ -192,11 +192,11 @@ impl Running {
         let mut followers = JoinSet::new();
         followers.spawn(crate::cluster::key_limit::follow(node.weak(), peers.clone()));
         followers.spawn(inherited_quota::follow(config.clone(), node.clone()));
-        if config.replica && config.leader_priority == node::DEFAULT_LEADER_PRIORITY {
+        if config.node.is_replica && config.node.raft.leader_priority == node::DEFAULT_LEADER_PRIORITY {
             followers.spawn(mixed_cluster::leave_leadership_to_etcd(
                 node.clone(),
                 peers.clone(),
-                config.leader_priority,
+                config.node.raft.leader_priority,
             ));
         }
         let status = StatusBridge::new(peers.clone());
@@ -258,7 +258,7 @@ impl Running {
         }
         let stop = host.process.stop_request().context("cannot catch signals")?;
         self.open(config);
-        if config.replica && !node.is_learner() {
+        if config.node.is_replica && !node.is_learner() {
             warn!(
                 "this member votes, but has --replica; remove that, or it does not vote again after a loss of its data"
             );
@@ -335,7 +335,7 @@ impl Running {
         };
         loop {
             // Longer than an election.
-            tokio::time::sleep(2 * config.election_timeout).await;
+            tokio::time::sleep(2 * config.node.election_timeout).await;
             if !is_stranded() {
                 continue;
             }
@@ -343,7 +343,7 @@ impl Running {
                 self.start_gateway(config);
             }
             // From then on, the gateway sends away the clients that have other members.
-            tokio::time::sleep(config.leader_loss_timeout.unwrap_or_default()).await;
+            tokio::time::sleep(config.gateway.leader_loss_timeout.unwrap_or_default()).await;
             if is_stranded() {
                 warn!("no quorum since the start; serving only the status and snapshots");
                 self.accepts.send_replace(true);
@@ -430,7 +430,7 @@ impl Running {
         } else if !has_yielded {
             self.node.halt().await;
         }
-        if is_graceful && ended.is_ok() && config.console {
+        if is_graceful && ended.is_ok() && config.gateway.console {
             monitor::save_last_events(&self.node, &config.data_dir).await;
         }
         let restarts = ended
@@ -525,7 +525,7 @@ fn log_listeners(config: &Config, clients: &ClientListeners) {
                 "serving client traffic insecurely; this is strongly discouraged!"
             );
         }
-        let has_pages = cfg!(feature = "console") && config.console && config.json_gateway;
+        let has_pages = cfg!(feature = "console") && config.gateway.console && config.gateway.json;
         if has_pages && traffic != "grpc" && address_text.starts_with("http") {
             let url = address_text
                 .replace("://0.0.0.0:", "://localhost:")

@@ -112,7 +112,7 @@ pub use options::log_archive::{AppliedEntry, LogArchive};
 pub use options::peers::{BoxFuture, Peers};
 pub use options::resources::{Bootstrap, Resources};
 pub use options::{AutoCompaction, Options, SpaceOptions};
-pub use raft_engine::{DEFAULT_LEADER_PRIORITY, Tuning as RaftTuning};
+pub use raft_engine::DEFAULT_LEADER_PRIORITY;
 pub use requests::caller::Caller;
 pub use requests::patience::Patience;
 pub use requests::stats::RequestStats;

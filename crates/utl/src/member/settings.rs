@@ -70,9 +70,9 @@ pub(crate) fn read(file: Option<&str>, engines: Engines) -> Result<Settings> {
         return Err(missing());
     };
     let has_list = matches!(config.discovery, config::discover::Source::Flag);
-    let name = config.engine().name();
+    let name = config.engine.name();
     let keeps_no_data = || {
-        let others = engines.alternatives_to(config.engine());
+        let others = engines.alternatives_to(config.engine);
         Failure::error(format!("the {name} engine keeps no data; choose {others}"))
     };
     Ok(Settings {
@@ -83,7 +83,7 @@ pub(crate) fn read(file: Option<&str>, engines: Engines) -> Result<Settings> {
         backup_key_file: config.backup.and_then(|backup| backup.key_file),
         initial_cluster: has_list.then_some(config.initial_cluster),
         token: config.initial_cluster_token,
-        is_replica: config.replica,
+        is_replica: config.node.is_replica,
         force_new_cluster: config.force_new_cluster,
         data_dir: config.data_dir,
         name: config.name,

@@ -216,7 +216,7 @@ mod tests {
         let parsed = |line: &str, variable: &str| {
             let variables = [(variable.to_owned(), "own".to_owned())];
             match parse_with(line.split_whitespace().map(str::to_owned), variables, engines) {
-                Ok(Request::Run(config)) => config.engine().name().to_owned(),
+                Ok(Request::Run(config)) => config.engine.name().to_owned(),
                 Ok(Request::Print(text)) | Err(CommandLineError::Settings(text)) => text,
                 Err(CommandLineError::Usage(error)) => error.to_string(),
             }

@@ -88,8 +88,8 @@ pub fn run(config: &Config, settings: &Settings) -> Result<(), SettingsError> {
         );
     }
     let (heartbeat, election) = (
-        config.heartbeat.as_millis() as u64,
-        config.election_timeout.as_millis() as u64,
+        config.node.heartbeat.as_millis() as u64,
+        config.node.election_timeout.as_millis() as u64,
     );
     if heartbeat == 0 {
         return invalid("--heartbeat-interval must be >0 (set to 0ms)".to_owned());
@@ -97,7 +97,7 @@ pub fn run(config: &Config, settings: &Settings) -> Result<(), SettingsError> {
     if election == 0 {
         return invalid("--election-timeout must be >0 (set to 0ms)".to_owned());
     }
-    if config.compact_hash_check_interval.is_zero() {
+    if settings.values().compact_hash_check_time.is_zero() {
         return invalid("--compact-hash-check-time must be >0 (set to 0s)".to_owned());
     }
     if heartbeat.saturating_mul(5) > election {
@@ -110,7 +110,7 @@ pub fn run(config: &Config, settings: &Settings) -> Result<(), SettingsError> {
             "--election-timeout[{election}ms] is too long, and should be set less than {ELECTION_MS_MAX}ms"
         ));
     }
-    if config.request_bytes_max == 0 {
+    if config.node.request_bytes_max == 0 {
         return invalid("--max-request-bytes must be >0".to_owned());
     }
     config.check_strict()

@@ -1,13 +1,15 @@
 //! Fields of the configuration that need more than the type of one flag.
 
-use super::{AutoCompaction, Backup, Engine, Storage};
+use super::Backup;
 use crate::address::Address;
 use crate::flag::Values;
 use crate::sections::discover::DEFAULT_INITIAL_CLUSTER;
 use crate::sections::quotas;
 use crate::settings::SettingsError;
 use crate::value;
+use node::AutoCompaction;
 use std::time::Duration;
+use storage_engines::{Engine, Engines};
 
 /// Parses URLs. As in etcd, the result is sorted and has no duplicates.
 pub fn urls(texts: &[String]) -> Result<Vec<Address>, SettingsError> {
@@ -36,11 +38,14 @@ pub fn space(values: &Values) -> Result<node::SpaceOptions, SettingsError> {
     })
 }
 
-pub fn storage(values: &Values) -> Storage {
-    Storage {
-        engine: Engine::named(&values.storage_backend),
-        memory_bytes: values.storage_memory_bytes,
-    }
+pub fn engine(values: &Values, engines: Engines) -> Result<Engine, SettingsError> {
+    let name = &values.storage_backend;
+    let unknown = || {
+        SettingsError(format!(
+            "--storage-backend {name:?} is not an engine of this program"
+        ))
+    };
+    engines.find(name).ok_or_else(unknown)
 }
 
 pub fn initial_cluster(values: &Values, advertised: &[Address]) -> String {
@@ -95,7 +100,7 @@ pub fn backup(values: &Values) -> Result<Option<Backup>, SettingsError> {
     }))
 }
 
-pub fn restore_on_start(values: &Values, engines: storage_engines::Engines) -> Result<bool, SettingsError> {
+pub fn restore_on_start(values: &Values, engines: Engines) -> Result<bool, SettingsError> {
     let engine = engines.find(&values.storage_backend);
     let has_service = !values.discovery.is_empty() || !values.discovery_endpoints.is_empty();
     let missing = match values.backup_restore_on_start {

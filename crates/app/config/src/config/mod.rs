@@ -2,7 +2,7 @@
 
 mod checks;
 mod derived;
-mod engine;
+mod owners;
 #[cfg(test)]
 mod tests;
 mod warnings;
@@ -17,17 +17,18 @@ use crate::sections::trace_settings::Tracing;
 use crate::settings::{Settings, SettingsError};
 use crate::value;
 use derived::urls;
-use gateway::client_limits::{self, Limits};
 use std::path::PathBuf;
 use std::time::Duration;
+use storage_engines::{Engine, Engines};
 use support::member_dir;
 
-pub use engine::Engine;
-
-/// The configuration of a member.
+/// The configuration of a member. The settings of the node and the gateway are in their own options.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Config {
+    /// Options of the node, which contain those of Raft, the log, the store and the watch hub.
+    pub node: node::Options,
+    /// Options of the gateway, without its resources.
+    pub gateway: gateway::Options,
     /// Name of this member. Names need not be unique.
     pub name: String,
     /// Root of all files. Created if it is missing.
@@ -58,110 +59,16 @@ pub struct Config {
     pub initial_cluster_token: String,
     /// Join a running cluster instead of creating one.
     pub join: bool,
-    /// Raft tick and heartbeat interval.
-    pub heartbeat: Duration,
-    /// Time without a heartbeat after which a follower starts an election.
-    pub election_timeout: Duration,
-    /// Skip most of the first election timeout after a start.
-    pub election_tick_advance: bool,
-    /// Raft PreVote.
-    pub pre_vote: bool,
-    /// Applied entries between releases of the log.
-    pub snapshot_count: u64,
-    /// Log entries kept for slow followers.
-    pub catchup_entries: u64,
-    /// Data size above which writes are rejected. `None` for no limit.
-    pub quota_bytes: Option<u64>,
     /// Whether the settings name a quota. Otherwise a replica takes that of its voters.
     pub has_own_quota: bool,
-    /// Reactions to a store that fills up.
-    pub space: node::SpaceOptions,
-    /// Maximum operations in a transaction.
-    pub txn_ops_max: usize,
-    /// Maximum keys that a transaction may visit.
-    pub txn_keys_max: u64,
-    /// Maximum bytes of a write request.
-    pub request_bytes_max: usize,
-    /// Time without a leader after which clients are sent to other members. `None`: never.
-    pub leader_loss_timeout: Option<Duration>,
-    /// Whether that applies to all clients, and not only to those that are known to cope.
-    pub leader_loss_all_clients: bool,
-    /// A leader hands over to a healthy member with a higher priority.
-    pub leader_priority: u16,
-    /// Requests at followers may take one round trip between members instead of two.
-    pub one_round_trip: bool,
-    /// A leader hands over to a much faster member, or to one with a higher priority.
-    pub auto_handover: bool,
-    /// Maximum streams of an HTTP/2 connection.
-    pub concurrent_streams_max: u32,
-    /// Idle time after which the server pings a client. Zero: never.
-    pub keepalive_interval: Duration,
-    /// Time limit for the response to a ping.
-    pub keepalive_timeout: Duration,
-    /// Minimum time between the pings of a client.
-    pub ping_interval_min: Duration,
-    /// Reject membership changes that endanger the quorum.
-    pub strict_reconfig_check: bool,
-    /// Do not raise the cluster version.
-    pub keep_cluster_version: bool,
-    /// Do not raise the cluster version, but use the newest store format. The images that replace etcd's ask for this.
-    pub keep_etcd_version: bool,
-    /// Maximum number of learners at the same time.
-    pub learners_max: usize,
-    /// Join as a learner, and serve the whole API as one.
-    pub replica: bool,
     /// Automatic member replacement, if it is on.
     pub replacement: Option<membership::ReplacementPolicy>,
-    /// Compaction that the leader starts by itself.
-    pub auto_compaction: AutoCompaction,
-    /// Discard the oldest history when the store is nearly full.
-    pub compact_when_full: bool,
-    /// Revisions that physical compaction deletes before it pauses.
-    pub compaction_batch: usize,
-    /// Length of that pause.
-    pub compaction_pause: Duration,
-    /// Time between comparisons of all members' data. Zero: never.
-    pub corrupt_check_interval: Duration,
-    /// Time between comparisons of compacted data.
-    pub compact_hash_check_interval: Duration,
-    /// Time between verifications of the store and the log; zero for none.
-    pub verify_files_interval: Duration,
     /// Replace corrupt files with the data of another member.
     pub auto_repair: bool,
-    /// Index up to which the member does not wait for entries that its log has lost.
-    pub accepted_log_loss: u64,
-    /// Bytes that a defragmentation after the start must be able to free. `None`: do not defragment.
-    pub defrag_threshold: Option<u64>,
-    /// Time between progress notifications on idle watches.
-    pub progress_interval: Duration,
-    /// Cost of hashing a password: base-2 logarithm of the rounds.
-    pub bcrypt_cost: u32,
-    /// Passwords that are checked at the same time; `None` to follow the number of cores.
-    pub password_checks_max: Option<usize>,
-    /// Users whose verified password is cached; 0 turns the cache off.
-    pub password_cache_size: usize,
     /// Token type: `simple` or `jwt,…`.
     pub auth_token: String,
     /// Lifetime of an unused simple token.
     pub auth_token_ttl: Duration,
-    /// Requests that take longer to apply are logged.
-    pub warn_apply: Duration,
-    /// Requests that take longer overall are logged.
-    pub warn_request: Duration,
-    /// Also export histograms of request durations.
-    pub extensive_metrics: bool,
-    /// Key prefixes whose services appear in the metrics.
-    pub service_prefixes: Vec<String>,
-    /// Serve the JSON API on the client addresses.
-    pub json_gateway: bool,
-    /// Origins from which browsers may call the JSON API.
-    pub cors: Vec<String>,
-    /// Host names that unencrypted HTTP requests may use.
-    pub hosts: Vec<String>,
-    /// Serve discovery URLs.
-    pub discovery_service: bool,
-    /// Serve the console.
-    pub console: bool,
     /// File with the descriptors of Kubernetes objects.
     pub console_descriptors: Option<PathBuf>,
     /// TLS settings.
@@ -172,27 +79,24 @@ pub struct Config {
     pub unused_member_id: Option<u64>,
     /// The unsafe behaviors of etcd that the operator has asked for.
     pub unsafe_allow: support::UnsafeAllow,
-    /// Do not sync writes. A crash may lose all data.
-    pub unsafe_no_fsync: bool,
     /// Remove all other members and continue alone.
     pub force_new_cluster: bool,
     /// Feature gates.
     pub features: Features,
     /// Distributed tracing, if it is enabled.
     pub tracing: Option<Tracing>,
-    /// Storage engine. If the settings name one that the program has added, `storage.engine` has no effect.
-    pub storage: Storage,
-    engines: engine::Selection,
+    /// The selected storage engine.
+    pub engine: Engine,
+    /// The engines of the program.
+    pub engines: Engines,
+    /// Limit in bytes of the engine's caches and unflushed writes together. 0 derives it from the memory of the process.
+    pub storage_memory_bytes: u64,
     /// Continuous backup, if there is a destination.
     pub backup: Option<Backup>,
     /// Members that all start empty found the cluster from the backup.
     pub restore_on_start: bool,
     /// Audit log.
     pub audit: AuditSettings,
-    /// Limits per client.
-    pub limits: client_limits::Options,
-    /// Threads that serve clients. 0: chosen by the gateway.
-    pub rpc_threads: usize,
     /// Memory for clients' requests and responses; 0 for a quarter of what the process may use.
     pub client_memory_bytes: usize,
     /// Logging.
@@ -203,15 +107,6 @@ pub struct Config {
     pub warnings: Vec<String>,
     /// Warnings about settings that a release has accepted silently. They do not stop a strict member.
     pub notices: Vec<String>,
-}
-
-/// The storage engine and its memory.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Storage {
-    /// The engine.
-    pub engine: Engine,
-    /// Limit in bytes of caches and unflushed writes together. 0 derives it from the memory of the process.
-    pub memory_bytes: u64,
 }
 
 /// Continuous backup.
@@ -228,19 +123,6 @@ pub struct Backup {
     /// File with the encryption key.
     pub key_file: Option<PathBuf>,
 }
-
-/// Automatic compaction by the leader.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum AutoCompaction {
-    /// Never.
-    Off,
-    /// Keep the history of this time.
-    Periodic(Duration),
-    /// Keep this many revisions.
-    Revisions(i64),
-}
-
-const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
 
 /// Returns the default for a value of zero.
 fn or<T: Default + PartialEq>(given: T, default: T) -> T {
@@ -260,10 +142,13 @@ impl Config {
         checks::check_features(settings)?;
         let values = settings.values();
         let advertise_peer = urls(&values.initial_advertise_peer_urls)?;
-        let election_timeout = Duration::from_millis(values.election_timeout);
         let mut warnings = warnings::collect(settings, &values);
+        let features = Features::parse(&settings.feature_gates())?;
+        let (security, unsafe_allow) = (Security::new(&values)?, unsafe_allow(&values)?);
 
         let config = Config {
+            node: owners::node_options(&values, &features, &unsafe_allow, &mut warnings)?,
+            gateway: owners::gateway_options(settings, &values, &features, &security)?,
             data_dir: value::path(&values.data_dir).unwrap_or_else(|| format!("{}.etcd", values.name).into()),
             has_named_data_dir: !values.data_dir.is_empty(),
             finds_data: false,
@@ -278,75 +163,25 @@ impl Config {
             initial_cluster_token: values.initial_cluster_token.clone(),
             discovery: discover::Source::from_settings(settings)?,
             join: values.initial_cluster_state == "existing",
-            heartbeat: Duration::from_millis(values.heartbeat_interval),
-            election_timeout,
-            election_tick_advance: values.initial_election_tick_advance,
-            pre_vote: values.pre_vote,
-            snapshot_count: or(values.snapshot_count, 10_000),
-            catchup_entries: or(values.snapshot_catchup_entries, 5000),
-            quota_bytes: u64::try_from(or(values.quota_backend_bytes, DEFAULT_QUOTA_BYTES)).ok(),
             has_own_quota: values.quota_backend_bytes != 0,
-            space: derived::space(&values)?,
-            txn_ops_max: values.max_txn_ops as usize,
-            txn_keys_max: values.max_txn_keys,
-            leader_loss_timeout: derived::leader_loss_timeout(&values.leader_loss_timeout, election_timeout)?,
-            leader_priority: derived::leader_priority(values.leader_priority)?,
-            one_round_trip: values.one_round_trip,
-            leader_loss_all_clients: values.leader_loss_all_clients,
-            auto_handover: values.auto_handover,
-            request_bytes_max: values.max_request_bytes as usize,
-            concurrent_streams_max: or(values.max_concurrent_streams.try_into().unwrap_or(0), u32::MAX),
-            keepalive_interval: values.grpc_keepalive_interval,
-            keepalive_timeout: values.grpc_keepalive_timeout,
-            // As in etcd, where 0 leaves grpc-go's default.
-            ping_interval_min: or(values.grpc_keepalive_min_time, Duration::from_secs(300)),
-            strict_reconfig_check: values.strict_reconfig_check,
-            keep_cluster_version: values.keep_cluster_version,
-            keep_etcd_version: false,
-            learners_max: values.max_learners.max(0) as usize,
-            replica: values.replica,
             replacement: crate::sections::replacement::policy(&values)?,
-            auto_compaction: derived::auto_compaction(&values, &mut warnings)?,
-            compact_when_full: values.compact_when_full,
-            compaction_batch: or(values.compaction_batch_limit.max(0) as usize, 1000),
-            corrupt_check_interval: values.corrupt_check_time,
-            compact_hash_check_interval: values.compact_hash_check_time,
-            verify_files_interval: values.verify_files_interval,
             auto_repair: values.auto_repair,
-            accepted_log_loss: values.unsafe_accept_log_loss,
-            compaction_pause: or(values.compaction_sleep_interval, Duration::from_millis(10)),
-            defrag_threshold: defrag_threshold(&values),
-            progress_interval: progress_interval(&values),
-            bcrypt_cost: derived::bcrypt_cost(&values, &mut warnings),
-            password_cache_size: values.password_cache_size as usize,
-            password_checks_max: Some(values.max_password_checks as usize).filter(|max| *max > 0),
             auth_token: values.auth_token.clone(),
             auth_token_ttl: Duration::from_secs(or(values.auth_token_ttl, 300)),
-            warn_apply: values.warning_apply_duration,
-            warn_request: or(values.warning_unary_request_duration, Duration::from_millis(300)),
-            extensive_metrics: values.metrics == "extensive",
-            service_prefixes: values.metrics_service_prefixes.clone(),
-            json_gateway: values.enable_grpc_gateway,
-            cors: values.cors.clone(),
-            hosts: values.host_whitelist.clone(),
-            discovery_service: values.enable_discovery_service,
-            console: values.enable_console,
             console_descriptors: value::path(&values.console_descriptors),
-            security: Security::new(&values)?,
+            security,
             reuse_port: values.socket_reuse_port,
             unused_member_id: derived::unused_member_id(&values.unsafe_unused_member_id)?,
-            unsafe_allow: unsafe_allow(&values)?,
-            unsafe_no_fsync: values.unsafe_no_fsync,
+            unsafe_allow,
             force_new_cluster: values.force_new_cluster,
-            features: Features::parse(&settings.feature_gates())?,
-            storage: derived::storage(&values),
-            engines: engine::Selection::of(settings),
+            features,
+            engine: derived::engine(&values, settings.engines)?,
+            engines: settings.engines,
+            storage_memory_bytes: values.storage_memory_bytes,
             tracing: Tracing::from_settings(settings)?,
             backup: derived::backup(&values)?,
             restore_on_start: derived::restore_on_start(&values, settings.engines)?,
             audit: audit(settings, &values),
-            limits: settings.listed_clients.options(limits(&values)),
-            rpc_threads: values.rpc_threads as usize,
             client_memory_bytes: values.client_memory_bytes as usize,
             log: derived::log(&values)?,
             strict: values.strict_config,
@@ -358,27 +193,9 @@ impl Config {
     }
 }
 
-fn defrag_threshold(values: &Values) -> Option<u64> {
-    let megabytes = values.bootstrap_defrag_threshold_megabytes;
-    (megabytes != 0).then(|| megabytes.saturating_mul(1 << 20))
-}
-
-fn progress_interval(values: &Values) -> Duration {
-    or(values.watch_progress_notify_interval, Duration::from_secs(600)).max(Duration::from_millis(100))
-}
-
 pub(crate) fn unsafe_allow(values: &Values) -> Result<support::UnsafeAllow, SettingsError> {
     let names = values.unsafe_allow.join(",").parse();
     names.map_err(|reason| SettingsError(format!("--unsafe-allow: {reason}")))
-}
-
-fn limits(values: &Values) -> Limits {
-    Limits {
-        requests_per_second: values.limits_requests_per_second,
-        burst: values.limits_burst,
-        bytes_per_second: values.limits_bytes_per_second,
-        watches: values.limits_watches,
-    }
 }
 
 fn audit(settings: &Settings, values: &Values) -> AuditSettings {

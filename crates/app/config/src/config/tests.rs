@@ -1,4 +1,5 @@
 use super::*;
+use node::AutoCompaction;
 
 fn config(line: &str) -> Result<Config, SettingsError> {
     let (settings, _) = Settings::from_args(line.split_whitespace().map(str::to_owned)).unwrap();
@@ -10,13 +11,13 @@ fn defaults_match_etcd() {
     let config = config("").unwrap();
     assert_eq!(config.initial_cluster, "default=http://localhost:2380");
     assert_eq!(config.data_dir, PathBuf::from("default.etcd"));
-    assert_eq!(config.quota_bytes, Some(2 << 30));
-    assert_eq!(config.auto_compaction, AutoCompaction::Off);
+    assert_eq!(config.node.quota_bytes, Some(2 << 30));
+    assert_eq!(config.node.auto_compaction, AutoCompaction::Off);
 }
 
 #[test]
 fn auto_compaction_retention_is_parsed_by_mode() {
-    let mode = |line| config(line).unwrap().auto_compaction;
+    let mode = |line| config(line).unwrap().node.auto_compaction;
     assert_eq!(
         mode("--auto-compaction-retention 2"),
         AutoCompaction::Periodic(Duration::from_secs(7200))
@@ -39,7 +40,7 @@ fn auto_compaction_retention_is_parsed_by_mode() {
 
 #[test]
 fn the_loss_of_the_leader_is_tolerated_for_some_elections() {
-    let timeout = |line| config(line).unwrap().leader_loss_timeout;
+    let timeout = |line| config(line).unwrap().gateway.leader_loss_timeout;
     assert_eq!(timeout(""), Some(Duration::from_secs(3)));
     assert_eq!(timeout("--election-timeout 5000"), Some(Duration::from_secs(15)));
     assert_eq!(timeout("--leader-loss-timeout 1m"), Some(Duration::from_secs(60)));
@@ -52,7 +53,7 @@ fn the_loss_of_the_leader_is_tolerated_for_some_elections() {
 fn leader_priority_has_sixteen_bits() {
     let priority = |line| {
         config(line)
-            .map(|config| config.leader_priority)
+            .map(|config| config.node.raft.leader_priority)
             .map_err(|error| error.0)
     };
     assert_eq!(priority(""), Ok(100));
@@ -96,9 +97,9 @@ fn contradictions_are_rejected_with_etcds_messages() {
 /// Fault: an empty entry is a prefix of every key, and publishes all services.
 #[test]
 fn only_the_listed_prefixes_have_service_metrics() {
-    assert!(config("").unwrap().service_prefixes.is_empty());
+    assert!(config("").unwrap().gateway.service_prefixes.is_empty());
     let listed = config("--metrics-service-prefixes shop/,,/microservices/,").unwrap();
-    assert_eq!(listed.service_prefixes, ["shop/", "/microservices/"]);
+    assert_eq!(listed.gateway.service_prefixes, ["shop/", "/microservices/"]);
 }
 
 #[test]

@@ -115,7 +115,7 @@ mod tests {
         for settings in [arguments, file, variables] {
             let config = Config::from_settings(&settings).unwrap();
             assert!(config.features.is_enabled("InitialCorruptCheck"));
-            assert_eq!(config.progress_interval.as_secs(), 5);
+            assert_eq!(config.node.watch.progress_interval.as_secs(), 5);
         }
     }
 }

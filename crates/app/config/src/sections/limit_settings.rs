@@ -104,7 +104,7 @@ mod tests {
         let yaml = "limits:\n  requests-per-second: 100\n  burst: 500\n  watches: 10\n  users:\n    root: {requests-per-second: 0}\n    \
                     ada: {watches: 20}\n  addresses:\n    10.0.0.1: {bytes-per-second: 5KiB}\n";
         let settings = Settings::from_yaml(yaml).unwrap();
-        let options = Config::from_settings(&settings).unwrap().limits;
+        let options = Config::from_settings(&settings).unwrap().gateway.client_limits;
         let default = Limits {
             requests_per_second: 100,
             burst: 500,

@@ -92,7 +92,7 @@ async fn restore(pod: &Pod, flags: &[String]) -> Result<(), String> {
         .env("ETCD_NAME", &pod.name)
         .env("ETCD_DATA_DIR", pod.volume.path(SCRATCH))
         .env("ETCD_INITIAL_ADVERTISE_PEER_URLS", pod.peer_url())
-        .env("ETCD_STORAGE_BACKEND", config.engine().name());
+        .env("ETCD_STORAGE_BACKEND", config.engine.name());
     let status = pod.child.run(&mut command).await?;
     if !status.success() {
         return Err(format!(

@@ -108,7 +108,7 @@ fn check_contents(config: &Config, has_log: bool) -> anyhow::Result<String> {
             "{dir} has a database, but {} has no Raft log; check --wal-dir",
             config.log_dir().display()
         ),
-        (None, true) if config.engine().is_durable() => {
+        (None, true) if config.engine.is_durable() => {
             bail!(
                 "{} has a Raft log, but {dir} has no database; check --data-dir",
                 config.log_dir().display()

@@ -158,7 +158,7 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
     }
     let has_member = directories::check(config, report);
     // A member with data ignores the list, and one that adds itself need not be in it.
-    let adds_itself = config.replica || config.replacement.is_some();
+    let adds_itself = config.node.is_replica || config.replacement.is_some();
     if !has_member && config.discovery == discover::Source::Flag && !adds_itself {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let members = runtime.map_err(anyhow::Error::from).and_then(|runtime| {
@@ -173,7 +173,7 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
             ));
         }
     }
-    if !has_member && config.discovery == discover::Source::Flag && config.replica {
+    if !has_member && config.discovery == discover::Source::Flag && config.node.is_replica {
         let compared = cluster::check(config, report);
         report.require(compared);
     }

@@ -37,7 +37,7 @@ pub fn load(config: &Config, options: &mut node::Options) {
 
 /// Follows the quota of the voters until this member votes itself.
 pub async fn follow(config: Config, node: Handle) {
-    if config.has_own_quota || !config.replica {
+    if config.has_own_quota || !config.node.is_replica {
         return;
     }
     node.ready().await;

@@ -52,7 +52,7 @@ pub async fn run(config: &Config, url: &str, connector: &dyn Connector) -> Resul
         Ok(etcd) => vec![
             Finding::Fits(format!("versions of the cluster at {url}")),
             learners(
-                config.learners_max,
+                config.node.learners_max,
                 others.iter().filter(|member| member.is_learner).count(),
                 etcd,
             ),
@@ -123,7 +123,7 @@ fn quota(config: &Config, voters: Option<VoterSpace>) -> Finding {
         .map_or("unlimited".to_owned(), |bytes| format!("{bytes} bytes"));
     let is_smaller = |own: &u64| config.has_own_quota && *own < voters.quota.unwrap_or(u64::MAX);
     let advice = format!("leave it out to take the quota of the voters ({theirs})");
-    match config.quota_bytes.filter(is_smaller) {
+    match config.node.quota_bytes.filter(is_smaller) {
         None => Finding::Fits(format!("quota of the voters ({theirs})")),
         Some(own) if own < voters.in_use => Finding::Obstacle(format!(
             "--quota-backend-bytes is {own}, but the cluster has {} bytes of data; {advice}",

@@ -38,7 +38,7 @@ impl JoinHandler {
         own: Arc<Authenticator>,
     ) -> Option<JoinHandler> {
         let replacer = MemberReplacer::start(node, config.replacement?);
-        if !config.replica {
+        if !config.node.is_replica {
             tokio::spawn(request_promotion(node.weak(), connector.clone(), own));
         }
         Some(JoinHandler {

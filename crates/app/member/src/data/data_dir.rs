@@ -139,7 +139,7 @@ pub(crate) fn is_run_by_k0s() -> bool {
 
 /// Logs [`NO_BACKUP`] if a copy of that file would succeed.
 pub(crate) fn log_placeholder(config: &Config) {
-    if config.engine().is_durable() && is_run_by_k0s() {
+    if config.engine.is_durable() && is_run_by_k0s() {
         tracing::warn!("{NO_BACKUP}");
     }
 }

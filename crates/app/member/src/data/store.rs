@@ -9,12 +9,12 @@ use storage_engines::OpenOptions;
 /// Returns an opener for the configured engine, which keeps at most `open_files_max` files open. Fails early if this
 /// build does not contain the engine.
 pub fn opener(config: &Config, open_files_max: u16) -> anyhow::Result<StoreOpener> {
-    let engine = config.engine();
+    let engine = config.engine;
     if let Some(missing) = engine.missing() {
         anyhow::bail!(
             "this build has no {}: set storage.backend to {}, or build with --features {}",
             engine.title(),
-            config.engines().alternatives_to(engine),
+            config.engines.alternatives_to(engine),
             missing.feature
         );
     }
@@ -27,12 +27,12 @@ pub fn opener(config: &Config, open_files_max: u16) -> anyhow::Result<StoreOpene
 fn other_engine(config: &Config) -> Option<String> {
     // The start reports a directory that cannot be read.
     let store = startup::data_dir::current_store(&config.data_dir).ok()??;
-    startup::engines::identify(&store).filter(|found| found != config.engine().name())
+    startup::engines::identify(&store).filter(|found| found != config.engine.name())
 }
 
 /// Returns the engine of the store and the configured one, if a conversion would let this build start.
 pub fn pending_conversion(config: &Config) -> Option<(&'static str, &'static str)> {
-    let (found, wanted) = (config.engines().find(&other_engine(config)?)?, config.engine());
+    let (found, wanted) = (config.engines.find(&other_engine(config)?)?, config.engine);
     (found.is_durable() && wanted.is_durable() && wanted.missing().is_none())
         .then_some((found.name(), wanted.name()))
 }
@@ -42,13 +42,13 @@ pub fn check_engine(config: &Config) -> anyhow::Result<()> {
     let Some(found) = other_engine(config) else {
         return Ok(());
     };
-    let (known, wanted) = (config.engines().find(&found), config.engine().name());
+    let (known, wanted) = (config.engines.find(&found), config.engine.name());
     let dir = config.data_dir.display();
     let log = config
         .wal_dir
         .as_ref()
         .map(|dir| format!(" --wal-dir {}", dir.display()));
-    let change = match known.is_none_or(|known| known.is_durable()) && config.engine().is_durable() {
+    let change = match known.is_none_or(|known| known.is_durable()) && config.engine.is_durable() {
         false => {
             "replace the member by one with an empty data directory and --initial-cluster-state=existing"
                 .to_owned()
@@ -82,14 +82,14 @@ pub(crate) fn free_bytes(config: &Config) -> impl Fn() -> Option<u64> + use<> {
 
 /// Returns the size of the row cache, which is as much as the engine gives up of its own memory.
 pub fn row_cache_bytes(config: &Config) -> usize {
-    config.engine().reservable_bytes(memory_bytes(config))
+    config.engine.reservable_bytes(memory_bytes(config))
 }
 
 /// Returns the configured limit, or its default.
 fn memory_bytes(config: &Config) -> u64 {
     let share = (system_memory::available() as u64 / 4).max(32 << 20);
-    match config.storage.memory_bytes {
-        0 => config.engine().default_memory_bytes(share),
+    match config.storage_memory_bytes {
+        0 => config.engine.default_memory_bytes(share),
         bytes => bytes,
     }
 }

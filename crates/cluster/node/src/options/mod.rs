@@ -59,8 +59,6 @@ pub struct Options {
     pub strict_reconfig_check: bool,
     /// As leader, do not raise the cluster version, so that members of that version can still return.
     pub keep_cluster_version: bool,
-    /// The same for the etcd that wrote the data, without holding back the store's format or capabilities.
-    pub keep_etcd_version: bool,
     /// Automatic compaction.
     pub auto_compaction: AutoCompaction,
     /// Revisions removed in one step of a physical compaction.
@@ -116,7 +114,6 @@ impl Default for Options {
             learners_max: 1,
             strict_reconfig_check: true,
             keep_cluster_version: false,
-            keep_etcd_version: false,
             auto_compaction: AutoCompaction::Off,
             compaction_batch: 1000,
             compaction_pause: Duration::from_millis(10),

@@ -73,9 +73,9 @@ async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) -> Option<Sett
         versions.push(response.and_then(|version| version.parse().ok()));
     }
     // The lowest version only stands in until all members of a new cluster have responded.
-    let kept = cluster.version().filter(|version| {
-        (node.options.keep_cluster_version || node.options.keep_etcd_version) && *version > Version::LOWEST
-    });
+    let kept = cluster
+        .version()
+        .filter(|version| node.options.keep_cluster_version && *version > Version::LOWEST);
     let decision = decide_cluster_version(cluster.version(), cluster.downgrade(), &versions)
         .map(|version| version.filter(|version| kept.is_none_or(|kept| *version <= kept)));
     let is_settled =

@@ -10,7 +10,6 @@ const ALLOWED: &[&str] = &[
     "crates/store/storage-rocksdb",
     "crates/testing",
     // Their results are the built-in engines.
-    "crates/app/config/src/config/engine.rs",
     "crates/recovery/startup/src/engines/identify.rs",
 ];
 

@@ -37,10 +37,13 @@ fn a_setting_is_said_once_and_a_member_can_differ() {
     ] {
         let config = workstation.config(name);
         assert_eq!(
-            (&*config.name, config.join, config.leader_priority),
+            (&*config.name, config.join, config.node.raft.leader_priority),
             (name, joins, priority)
         );
-        assert_eq!((&*config.initial_cluster, config.replica), (voters, false));
+        assert_eq!(
+            (&*config.initial_cluster, config.node.is_replica),
+            (voters, false)
+        );
     }
     assert!(
         !workstation
@@ -50,7 +53,9 @@ fn a_setting_is_said_once_and_a_member_can_differ() {
     // A restore makes voters of all that a voter lists.
     let replica = workstation.config("1.10");
     assert!(
-        replica.replica && replica.join && replica.initial_cluster.contains("1.10=https://10.1.0.1:2380")
+        replica.node.is_replica
+            && replica.join
+            && replica.initial_cluster.contains("1.10=https://10.1.0.1:2380")
     );
 
     fs::rename(workstation.path("clients/shop"), workstation.path("moved")).unwrap();
