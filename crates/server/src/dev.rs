@@ -1,9 +1,8 @@
 //! Host for the members of `quorate dev`.
 
-use config::command_line::{CommandLineError, Request, parse_with};
+use config::command_line::{CommandLineError, Request, parse};
 use logging::{Options, Output};
 use member::occupancy::Occupancy;
-use member::run::run_in;
 use std::path::Path;
 use storage_engines::Engines;
 use tracing_subscriber::filter::LevelFilter;
@@ -20,7 +19,7 @@ impl dev_cluster::Host for Members {
             flags.push(format!("--storage-backend={engine}"));
         }
         // Environment variables are meant for single members.
-        let config = match parse_with(flags, [], self.0) {
+        let config = match parse(flags, [], self.0) {
             Ok(Request::Run(config)) => *config,
             Ok(Request::Print(text)) => return Err(text),
             Err(CommandLineError::Usage(error)) => return Err(error.to_string()),
@@ -37,8 +36,6 @@ impl dev_cluster::Host for Members {
         logging::init(&options).map_err(|error| error.0)?;
         // `quorate dev` only ever kills its members.
         let (_never_sent, stop) = tokio::sync::oneshot::channel();
-        run_in(config, Occupancy::Shared { stop })
-            .map(drop)
-            .map_err(|error| format!("{error:#}"))
+        member::run::run(config, Occupancy::Shared { stop }).map_err(|error| format!("{error:#}"))
     }
 }

@@ -1,6 +1,7 @@
 //! The commands of the server program.
 
 use config::command_line::{self, Request};
+use member::occupancy::Occupancy;
 use member::{run, signal};
 #[cfg(feature = "proxies")]
 use proxies::{gateway_command, grpc_proxy_command};
@@ -37,7 +38,7 @@ fn run_command(engines: Engines, watch_memory: fn()) -> ExitCode {
     let inherited = umask(Mode::from_raw_mode(0o077));
     umask(inherited | Mode::from_raw_mode(0o077));
     match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
-        Some(("check", args)) => return member::check::run_with(args, engines),
+        Some(("check", args)) => return member::check::run(args, engines),
         Some(("container", args)) => return container::run(args, engines),
         #[cfg(feature = "proxies")]
         Some(("gateway", args)) => return gateway_command::run(args.iter().cloned()),
@@ -49,7 +50,7 @@ fn run_command(engines: Engines, watch_memory: fn()) -> ExitCode {
         _ => {}
     }
     let parsed = command_line::environment(std::env::vars_os())
-        .and_then(|environment| command_line::parse_with(args, environment, engines));
+        .and_then(|environment| command_line::parse(args, environment, engines));
     let mut config = match parsed {
         Ok(Request::Run(config)) => *config,
         Ok(Request::Print(text)) => return command_line::print(&text),
@@ -69,7 +70,7 @@ fn run_command(engines: Engines, watch_memory: fn()) -> ExitCode {
     }
     watch_memory();
     let prepared = container::prepare(&mut config);
-    let run = |()| run::run_until_exit(config).map_err(|error| format!("{error:#}"));
+    let run = |()| run::run(config, Occupancy::Alone).map_err(|error| format!("{error:#}"));
     match prepared.and_then(run) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

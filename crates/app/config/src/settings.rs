@@ -47,14 +47,9 @@ pub use crate::cli::usage_error::UsageError;
 pub use support::SettingsError;
 
 impl Settings {
-    /// Reads the command line as Go's flag package does. Also returns the arguments after the flags.
-    pub fn from_args(args: impl IntoIterator<Item = String>) -> Result<(Settings, Vec<String>), UsageError> {
-        Settings::from_args_with(args, Engines::built_in())
-    }
-
-    /// Like [`Settings::from_args`], for a program with these engines.
-    #[doc(hidden)]
-    pub fn from_args_with(
+    /// Reads the command line as Go's flag package does. `engines` are the choices of `--storage-backend`. Also returns
+    /// the arguments after the flags.
+    pub fn from_args(
         args: impl IntoIterator<Item = String>,
         engines: Engines,
     ) -> Result<(Settings, Vec<String>), UsageError> {
@@ -298,7 +293,7 @@ mod tests {
     use super::*;
 
     fn args(line: &str) -> Result<(Settings, Vec<String>), UsageError> {
-        Settings::from_args(line.split_whitespace().map(str::to_owned))
+        Settings::from_args(line.split_whitespace().map(str::to_owned), Default::default())
     }
 
     #[test]

@@ -251,7 +251,7 @@ mod tests {
     use super::*;
 
     fn flags(line: &str) -> Settings {
-        Settings::from_args(line.split_whitespace().map(str::to_owned))
+        Settings::from_args(line.split_whitespace().map(str::to_owned), Default::default())
             .unwrap()
             .0
     }

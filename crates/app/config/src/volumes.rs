@@ -230,7 +230,9 @@ mod tests {
     fn only_unexplained_data_stops_a_member_with_the_default_directory() {
         let hidden = |flags: &[&str], found: &str| {
             let flags = flags.iter().map(|flag| (*flag).to_owned());
-            let settings = crate::settings::Settings::from_args(flags).unwrap().0;
+            let settings = crate::settings::Settings::from_args(flags, Default::default())
+                .unwrap()
+                .0;
             let config = Config::from_settings(&settings).unwrap();
             let found = BTreeSet::from([std::path::absolute(found).unwrap()]);
             judge(&config, found).is_err()

@@ -74,7 +74,7 @@ fn await_cluster(config: &mut Config, target_voters: usize) {
 /// Returns the other initial members that do not confirm that they belong to no cluster, separated by spaces.
 fn possible_members(flags: &[String], engines: Engines) -> Result<String, String> {
     let request = command_line::environment(std::env::vars_os())
-        .and_then(|variables| command_line::parse_with(flags.to_vec(), variables, engines));
+        .and_then(|variables| command_line::parse(flags.to_vec(), variables, engines));
     let Ok(Request::Run(config)) = request else {
         return Err("the settings are not those of a member".into());
     };

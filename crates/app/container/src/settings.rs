@@ -18,7 +18,7 @@ pub(super) fn assignments(flags: &[String], engines: Engines) -> Result<String, 
     if !can_be_read_twice(&file) {
         return Ok(text);
     }
-    let Request::Run(config) = command_line::parse_with(flags.to_vec(), variables.clone(), engines)? else {
+    let Request::Run(config) = command_line::parse(flags.to_vec(), variables.clone(), engines)? else {
         return Ok(String::new());
     };
     let mut given = from_flags(flags, engines);
@@ -49,11 +49,9 @@ fn assignment(name: &str, value: &str) -> String {
     format!("setting_{name}='{}'\n", value.replace('\'', r"'\''"))
 }
 
-/// Ignores errors, which `command_line::parse_with` reports.
+/// Ignores errors, which `command_line::parse` reports.
 fn from_flags(flags: &[String], engines: Engines) -> Settings {
-    Settings::from_args_with(flags.to_vec(), engines)
-        .unwrap_or_default()
-        .0
+    Settings::from_args(flags.to_vec(), engines).unwrap_or_default().0
 }
 
 fn config_file(flags: &[String], variables: &Variables, engines: Engines) -> String {
@@ -104,7 +102,7 @@ fn config_of(process: &Path, engines: Engines) -> Option<Box<Config>> {
     if !can_be_read_twice(&config_file(&flags, &variables, engines)) {
         return None;
     }
-    match command_line::parse_with(flags, variables, engines).ok()? {
+    match command_line::parse(flags, variables, engines).ok()? {
         Request::Run(config) => Some(config),
         Request::Print(_) => None,
     }

@@ -4,14 +4,17 @@ use crate::process::host::Host;
 use crate::process::occupancy::Occupancy;
 use crate::run::run_hosted;
 use anyhow::{Context, anyhow, bail};
-use config::Config;
-use config::command_line::{CommandLineError, Request, parse_with};
+use config::command_line::{CommandLineError, Request, parse};
 use node::StoreOpener;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use storage_engines::Engines;
 use tokio::sync::oneshot;
+
+/// The checked settings of a member, from [`configure`].
+#[derive(Clone, Debug)]
+pub struct Config(pub(crate) config::Config);
 
 /// Reads etcd's flags. Unlike the server program, it does not read environment variables.
 pub fn configure(flags: impl IntoIterator<Item = impl Into<String>>) -> anyhow::Result<Config> {
@@ -23,8 +26,8 @@ pub fn configure_with(
     flags: impl IntoIterator<Item = impl Into<String>>,
     engines: Engines,
 ) -> anyhow::Result<Config> {
-    match parse_with(flags.into_iter().map(Into::into), [], engines) {
-        Ok(Request::Run(config)) => Ok(*config),
+    match parse(flags.into_iter().map(Into::into), [], engines) {
+        Ok(Request::Run(config)) => Ok(Config(*config)),
         Ok(Request::Print(_)) => bail!("these arguments ask for a text instead of a member"),
         Err(CommandLineError::Usage(error)) => Err(anyhow!("{error}")),
         Err(CommandLineError::Settings(error)) => Err(anyhow!(error)),
@@ -74,12 +77,11 @@ impl Member {
             process: Occupancy::Shared { stop },
             open_store,
             ready: Some(ready_sender),
-            exits: false,
             events: Default::default(),
         };
         let thread = std::thread::Builder::new()
             .name("quorate-member".to_owned())
-            .spawn(move || run_hosted(config, host).map(|_| ()))
+            .spawn(move || run_hosted(config.0, host).map(|_| ()))
             .context("cannot start a thread")?;
         Ok(Member {
             ready,

@@ -18,10 +18,9 @@ mod traces;
 pub use cluster::discover;
 #[doc(hidden)]
 pub use cluster::founders::possible_members;
-pub use config::Config;
 #[doc(hidden)]
 pub use data::store::pending_conversion;
-pub use embedded::{Member, configure, configure_with, enable_import_previews};
+pub use embedded::{Config, Member, configure, configure_with, enable_import_previews};
 pub use node::StoreOpener;
 pub use process::{fd_budget, notify, occupancy, signal, system_memory};
 pub use sockets::listen;

@@ -21,31 +21,16 @@ use tracing::info;
 /// The pause before a repair. It doubles, so that a disk that corrupts every copy does not keep the others busy.
 const REPAIR_BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(60));
 
-/// Runs a member until it receives a signal (returns its number), is removed from the cluster (`None`), or fails.
-pub fn run(config: Config) -> anyhow::Result<Option<i32>> {
-    run_in(config, Occupancy::Alone)
-}
-
-/// Like [`run`], but ends the process after a signal, without waiting for long jobs or freeing memory.
-#[doc(hidden)]
-pub fn run_until_exit(config: Config) -> anyhow::Result<()> {
-    run_in_process(config, Occupancy::Alone, true).map(drop)
-}
-
-/// Like [`run`], for a program that is in charge of the member.
-pub fn run_in(config: Config, process: Occupancy) -> anyhow::Result<Option<i32>> {
-    run_in_process(config, process, false)
-}
-
-fn run_in_process(config: Config, process: Occupancy, exits: bool) -> anyhow::Result<Option<i32>> {
+/// Runs a member until it is stopped, is removed from the cluster, or fails. After a signal, it ends the process, without
+/// waiting for long jobs or freeing memory.
+pub fn run(config: Config, process: Occupancy) -> anyhow::Result<()> {
     let host = Host {
         process,
         open_store: None,
         ready: None,
-        exits,
         events: Default::default(),
     };
-    let result = run_hosted(config, host);
+    let result = run_hosted(config, host).map(drop);
     // The caller may end the process.
     logging::flush();
     result

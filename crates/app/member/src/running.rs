@@ -422,7 +422,7 @@ impl Running {
             }
         }
         info!("drained client connections");
-        let exit_signal = ended.as_ref().ok().copied().flatten().filter(|_| host.exits);
+        let exit_signal = ended.as_ref().ok().copied().flatten();
         if is_graceful && exit_signal.is_some() {
             self.node.stop_before_exit().await;
         } else if is_graceful {

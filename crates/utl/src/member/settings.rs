@@ -66,7 +66,7 @@ pub(crate) fn read(file: Option<&str>, engines: Engines) -> Result<Settings> {
         Some((_, names)) => *names += &format!(",{plain}"),
         None => variables.push((support::UnsafeAllow::VARIABLE.to_owned(), plain.to_owned())),
     }
-    let Request::Run(config) = command_line::parse_with(flag, variables, engines).map_err(failed)? else {
+    let Request::Run(config) = command_line::parse(flag, variables, engines).map_err(failed)? else {
         return Err(missing());
     };
     let has_list = matches!(config.discovery, config::discover::Source::Flag);

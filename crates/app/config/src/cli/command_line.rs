@@ -104,22 +104,13 @@ pub fn environment(
     variables.into_iter().filter_map(ours).collect()
 }
 
-/// Reads the command line, the environment and the configuration file.
+/// Reads the command line, the environment and the configuration file, for a program with these engines.
 pub fn parse(
-    args: impl IntoIterator<Item = String>,
-    environment: impl IntoIterator<Item = (String, String)>,
-) -> Result<Request, CommandLineError> {
-    parse_with(args, environment, Engines::built_in())
-}
-
-/// Like [`parse`], for a program with these engines.
-#[doc(hidden)]
-pub fn parse_with(
     args: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
     engines: Engines,
 ) -> Result<Request, CommandLineError> {
-    let (settings, stray) = match Settings::from_args_with(args, engines) {
+    let (settings, stray) = match Settings::from_args(args, engines) {
         Ok(parsed) => parsed,
         Err(UsageError::Help) => return Ok(Request::Print(help::long(engines))),
         Err(UsageError::ShortHelp) => return Ok(Request::Print(help::short(engines))),
@@ -190,7 +181,11 @@ mod tests {
         let environment = environment
             .iter()
             .map(|(name, value)| (name.to_string(), value.to_string()));
-        parse(line.split_whitespace().map(str::to_owned), environment)
+        parse(
+            line.split_whitespace().map(str::to_owned),
+            environment,
+            Engines::built_in(),
+        )
     }
 
     fn error(line: &str, environment: &[(&str, &str)]) -> String {
@@ -215,7 +210,7 @@ mod tests {
         let engines = Engines::built_in().with("own", |_, _| unreachable!()).unwrap();
         let parsed = |line: &str, variable: &str| {
             let variables = [(variable.to_owned(), "own".to_owned())];
-            match parse_with(line.split_whitespace().map(str::to_owned), variables, engines) {
+            match parse(line.split_whitespace().map(str::to_owned), variables, engines) {
                 Ok(Request::Run(config)) => config.engine.name().to_owned(),
                 Ok(Request::Print(text)) | Err(CommandLineError::Settings(text)) => text,
                 Err(CommandLineError::Usage(error)) => error.to_string(),

@@ -2,7 +2,8 @@ use super::*;
 use node::AutoCompaction;
 
 fn config(line: &str) -> Result<Config, SettingsError> {
-    let (settings, _) = Settings::from_args(line.split_whitespace().map(str::to_owned)).unwrap();
+    let (settings, _) =
+        Settings::from_args(line.split_whitespace().map(str::to_owned), Default::default()).unwrap();
     Config::from_settings(&settings)
 }
 

@@ -102,7 +102,11 @@ mod tests {
             "experimental-initial-corrupt-check",
             "experimental-watch-progress-notify-interval",
         );
-        let (arguments, _) = Settings::from_args([format!("--{check}"), format!("--{interval}=5s")]).unwrap();
+        let (arguments, _) = Settings::from_args(
+            [format!("--{check}"), format!("--{interval}=5s")],
+            Default::default(),
+        )
+        .unwrap();
         let file = Settings::from_yaml(&format!("{check}: true\n{interval}: 5s")).unwrap();
         let variable = |name: &str| format!("ETCD_{}", name.to_uppercase().replace('-', "_"));
         let mut variables = Settings::default();

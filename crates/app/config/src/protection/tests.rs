@@ -18,7 +18,7 @@ fn load(yaml: &str, line: &str) -> Result<Config, String> {
     }
     let variables = variables.iter().map(|word| word.split_once('=').unwrap());
     let variables = command_line::environment(variables.map(|(name, value)| (name.into(), value.into())));
-    let flags = Settings::from_args(flags).unwrap().0;
+    let flags = Settings::from_args(flags, Default::default()).unwrap().0;
     sources::load(flags, variables.ok().unwrap()).map_err(|error| error.0)
 }
 

@@ -158,7 +158,8 @@ mod tests {
     use super::*;
 
     fn source(line: &str) -> Result<Source, SettingsError> {
-        let (settings, _) = Settings::from_args(line.split_whitespace().map(str::to_owned)).unwrap();
+        let (settings, _) =
+            Settings::from_args(line.split_whitespace().map(str::to_owned), Default::default()).unwrap();
         Source::from_settings(&settings)
     }
 

@@ -34,7 +34,7 @@ mod tests {
     fn settings_that_cannot_work_are_rejected() {
         let parse = |line: &str| {
             policy(
-                &Settings::from_args(line.split_whitespace().map(str::to_owned))
+                &Settings::from_args(line.split_whitespace().map(str::to_owned), Default::default())
                     .unwrap()
                     .0
                     .values(),

@@ -170,7 +170,8 @@ mod tests {
     use crate::settings::Settings;
 
     fn security(line: &str) -> Result<Security, String> {
-        let (settings, _) = Settings::from_args(line.split_whitespace().map(str::to_owned)).unwrap();
+        let (settings, _) =
+            Settings::from_args(line.split_whitespace().map(str::to_owned), Default::default()).unwrap();
         Security::new(&settings.values()).map_err(|error| error.0)
     }
 

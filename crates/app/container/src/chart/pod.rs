@@ -309,7 +309,7 @@ impl Pod {
                 .any(|ignored| **ignored == *name)
         };
         let variables = command_line::environment(std::env::vars_os().filter(|(name, _)| is_used(name)))?;
-        command_line::parse_with(flags.to_vec(), variables, self.engines)
+        command_line::parse(flags.to_vec(), variables, self.engines)
     }
 
     pub(super) fn start_server(&self, flags: &[String]) -> Result<(), String> {

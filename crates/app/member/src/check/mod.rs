@@ -73,13 +73,7 @@ impl Report {
 }
 
 /// Runs the command; `args` are the arguments after `check`.
-pub fn run(args: &[String]) -> ExitCode {
-    run_with(args, Engines::built_in())
-}
-
-/// Like [`run`], in a program with these engines.
-#[doc(hidden)]
-pub fn run_with(args: &[String], engines: Engines) -> ExitCode {
+pub fn run(args: &[String], engines: Engines) -> ExitCode {
     let mut report = Report::default();
     let mut is_strict = false;
     match load(args, engines, &mut report) {
@@ -126,7 +120,7 @@ fn load(args: &[String], engines: Engines, report: &mut Report) -> anyhow::Resul
         Err(CommandLineError::Settings(error)) => bail!(error),
         Err(CommandLineError::Usage(error)) => return Err(error.into()),
     };
-    let (flags, words) = Settings::from_args_with(args, engines)?;
+    let (flags, words) = Settings::from_args(args, engines)?;
     if let Some(word) = words.first() {
         bail!("{word:?} is not a flag of a member");
     }

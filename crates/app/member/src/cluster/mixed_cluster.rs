@@ -219,7 +219,7 @@ mod tests {
 
     fn config(gates: &str) -> Config {
         let flag = format!("--feature-gates={gates}");
-        let (settings, _) = Settings::from_args([flag]).unwrap();
+        let (settings, _) = Settings::from_args([flag], Default::default()).unwrap();
         Config::from_settings(&settings).unwrap()
     }
 

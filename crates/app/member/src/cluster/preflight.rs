@@ -163,7 +163,9 @@ mod tests {
             (8, "Fits"),
             (9, "Fits"),
         ] {
-            let config = crate::configure([format!("--quota-backend-bytes={}", gib << 30)]).unwrap();
+            let config = crate::configure([format!("--quota-backend-bytes={}", gib << 30)])
+                .unwrap()
+                .0;
             let finding = format!("{:?}", quota(&config, Some(voters)));
             assert!(finding.starts_with(expected), "{gib} GiB: {finding}");
         }

@@ -151,7 +151,8 @@ mod tests {
     use config::settings::Settings;
 
     fn config(dir: &Path) -> Config {
-        let (settings, _) = Settings::from_args([format!("--data-dir={}", dir.display())]).unwrap();
+        let (settings, _) =
+            Settings::from_args([format!("--data-dir={}", dir.display())], Default::default()).unwrap();
         Config::from_settings(&settings).unwrap()
     }
 
@@ -175,7 +176,8 @@ mod tests {
             "--advertise-client-urls=http://127.0.0.1:1".to_owned(),
             "--listen-peer-urls=http://127.0.0.1:0".to_owned(),
         ];
-        let config = Config::from_settings(&Settings::from_args(flags).unwrap().0).unwrap();
+        let config =
+            Config::from_settings(&Settings::from_args(flags, Default::default()).unwrap().0).unwrap();
         let member = dir.path().join("member");
         std::fs::create_dir(&member).unwrap();
         let store = crate::data::store::opener(&config, 64).unwrap()(&member.join("store")).unwrap();
@@ -185,7 +187,10 @@ mod tests {
         store.write(batch).unwrap();
         store.flush().unwrap();
         drop(store);
-        let error = format!("{:#}", crate::run::run(config).unwrap_err());
+        let error = format!(
+            "{:#}",
+            crate::run::run(config, crate::occupancy::Occupancy::Alone).unwrap_err()
+        );
         assert!(error.contains("written by a newer version of Quorate"), "{error}");
     }
 

@@ -111,11 +111,11 @@ mod tests {
             ]
         };
         let engines = Engines::built_in().with("own", |dir, _| Ok(Arc::new(MemoryBackend::open(dir)?)));
-        let own = crate::configure_with(flags("own"), engines.unwrap()).unwrap();
+        let own = crate::configure_with(flags("own"), engines.unwrap()).unwrap().0;
         opener(&own, 1).unwrap()(&dir.path().join("member/store")).unwrap();
         check_engine(&own).unwrap();
         for engine in Engines::built_in().names() {
-            let stock = crate::configure(flags(engine)).unwrap();
+            let stock = crate::configure(flags(engine)).unwrap().0;
             assert_eq!(pending_conversion(&stock), None);
             let error = check_engine(&stock).unwrap_err().to_string();
             assert!(

@@ -9,8 +9,6 @@ pub(crate) struct Host {
     pub open_store: Option<node::StoreOpener>,
     /// Gets a message when the member serves clients.
     pub ready: Option<std::sync::mpsc::Sender<()>>,
-    /// After a signal, the process exits as soon as the store is flushed.
-    pub exits: bool,
     /// Outlasts a restart, so that the events of a repair reach the timeline.
     pub(crate) events: model::EventQueue,
 }

@@ -40,7 +40,7 @@ impl Occupancy {
         }
     }
 
-    /// Like [`Occupancy::watch`] and [`Stop::next`], for a member that may start again in this process.
+    /// Begins to catch signals if they stop this member. The future completes at the request to stop, with its signal.
     pub(crate) fn stop_request(&mut self) -> io::Result<impl Future<Output = Option<i32>>> {
         let signals = (!self.is_shared()).then(Signals::catch).transpose()?;
         Ok(async move {
@@ -52,34 +52,5 @@ impl Occupancy {
                 }
             }
         })
-    }
-
-    /// Starts catching signals if they stop this member.
-    pub fn watch(self) -> io::Result<Stop> {
-        Ok(match self {
-            Occupancy::Alone => Stop::Signal(Signals::catch()?),
-            Occupancy::Shared { stop } => Stop::Message(stop),
-        })
-    }
-}
-
-/// Source of the request to stop a member that is ready.
-pub enum Stop {
-    /// SIGINT or SIGTERM.
-    Signal(Signals),
-    /// The program that runs this member among others.
-    Message(oneshot::Receiver<()>),
-}
-
-impl Stop {
-    /// Waits for the request to stop. Returns the number of the signal, if it was one.
-    pub async fn next(&mut self) -> Option<i32> {
-        match self {
-            Stop::Signal(signals) => Some(signals.next().await),
-            Stop::Message(stop) => {
-                _ = stop.await;
-                None
-            }
-        }
     }
 }

@@ -342,7 +342,7 @@ mod tests {
                 "--listen-client-urls",
                 urls,
             ];
-            let result = check_overlaps(&crate::configure(flags).unwrap());
+            let result = check_overlaps(&crate::configure(flags).unwrap().0);
             assert_eq!(
                 result.is_err_and(|error| error.to_string().contains("same port")),
                 overlap,

@@ -1,6 +1,6 @@
 //! The events of members that share a process.
 
-use crate::{LIMIT, as_user, config, memory, url, with_client};
+use crate::{LIMIT, as_user, config_with, memory, url, with_client};
 use member::Member;
 use model::pb::etcdserverpb::{AuthUserAddRequest, AuthUserGrantRoleRequest};
 use model::pb::quorate::console::v1::{ClusterEvent, OverviewRequest};
@@ -37,8 +37,8 @@ fn events_with(
 fn each_member_gets_its_own_events() {
     let directory = tempfile::tempdir().unwrap();
     let start = |port, is_forced| {
-        let mut config = config(directory.path(), port, &[port]);
-        config.force_new_cluster = is_forced;
+        let force = format!("--force-new-cluster={is_forced}");
+        let config = config_with(directory.path(), port, &[port], &[&force]);
         let mut member = Member::start_on(config, memory()).unwrap();
         member.wait_until_ready(LIMIT).unwrap();
         member
@@ -61,8 +61,7 @@ fn only_root_sees_a_failed_login_on_any_member() {
     let directory = tempfile::tempdir().unwrap();
     let ports = [1470, 1472];
     let mut members = ports.map(|port| {
-        let mut config = config(directory.path(), port, &ports);
-        config.bcrypt_cost = 4;
+        let config = config_with(directory.path(), port, &ports, &["--bcrypt-cost=4"]);
         Member::start_on(config, memory()).unwrap()
     });
     for member in &mut members {

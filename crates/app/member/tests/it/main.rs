@@ -19,11 +19,15 @@ fn url(port: u16) -> String {
 }
 
 fn config(directory: &Path, port: u16, cluster: &[u16]) -> Config {
+    config_with(directory, port, cluster, &[])
+}
+
+fn config_with(directory: &Path, port: u16, cluster: &[u16], more_flags: &[&str]) -> Config {
     let cluster: Vec<_> = cluster
         .iter()
         .map(|port| format!("m{port}={}", url(port + 1)))
         .collect();
-    member::configure([
+    let flags = [
         format!("--name=m{port}"),
         format!("--data-dir={}/{port}", directory.display()),
         format!("--listen-client-urls={}", url(port)),
@@ -31,8 +35,8 @@ fn config(directory: &Path, port: u16, cluster: &[u16]) -> Config {
         format!("--listen-peer-urls={}", url(port + 1)),
         format!("--initial-advertise-peer-urls={}", url(port + 1)),
         format!("--initial-cluster={}", cluster.join(",")),
-    ])
-    .unwrap()
+    ];
+    member::configure(flags.iter().map(String::as_str).chain(more_flags.iter().copied())).unwrap()
 }
 
 fn memory() -> StoreOpener {

@@ -12,7 +12,9 @@ pub(crate) fn run(data: &[u8]) -> bool {
     let (arguments, variables): (Vec<&str>, Vec<&str>) = text
         .split('\n')
         .partition(|line| line.starts_with('-') || !line.contains('='));
-    let Ok((mut settings, _)) = Settings::from_args(arguments.into_iter().map(str::to_owned)) else {
+    let Ok((mut settings, _)) =
+        Settings::from_args(arguments.into_iter().map(str::to_owned), Default::default())
+    else {
         return false;
     };
     let variables = variables.into_iter().filter_map(|line| line.split_once('='));

@@ -10,7 +10,7 @@ impl Workstation {
             "--config-file={}",
             self.path(&format!("members/{name}/{CONFIG}")).display()
         );
-        match config::command_line::parse([flag], []) {
+        match config::command_line::parse([flag], [], Default::default()) {
             Ok(config::command_line::Request::Run(config)) => config,
             _ => panic!("not a configuration"),
         }
