@@ -177,7 +177,7 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
     if report.require(tokens.context("--auth-token")).is_some() && config.auth_token.starts_with("jwt") {
         report.ok("keys of --auth-token");
     }
-    report.require(options::console_options(config));
+    report.require(options::gateway_resources(config));
     #[cfg(feature = "continuous-backup")]
     if let Some(archive::Location::Directory(dir)) = config.backup.as_ref().map(|backup| &backup.location)
         && !dir.is_dir()
