@@ -1,4 +1,4 @@
-# Quorate's image. It replaces gcr.io/etcd-development/etcd: the same commands, ports and data directory. docs/containers.md
+# Quorate's image. It replaces gcr.io/etcd-development/etcd: the same commands, ports and data directory. docs/start/containers.md
 # says how to run it.
 #
 #   docker build -t quorate:local .

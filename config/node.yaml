@@ -37,7 +37,7 @@ strict-reconfig-check: true
 # Maximum number of learners in the cluster. Each one uses some of the leader's bandwidth.
 max-learners: 1
 # Enables automatic member replacement. Members with an empty data directory join automatically, and are promoted until the
-# cluster has this many voters. 0 disables it. See docs/member-replacement.md.
+# cluster has this many voters. 0 disables it. See docs/operate/manual-setup.md#automatic-member-replacement.
 target-voters: 0
 # With `target-voters`, how long a voter can be unreachable before a learner replaces it.
 replace-after: 5m
@@ -53,7 +53,7 @@ leader-priority: 100
 # Transfer leadership automatically when the leader's disk is slow or another member has a higher priority. A leader whose
 # disk hangs steps down even if this is false.
 auto-handover: true
-# Join as a replica: a non-voting member that serves the full API. See docs/replicas.md.
+# Join as a replica: a non-voting member that serves the full API. See docs/operate/replicas.md.
 replica: false
 # Let followers complete reads and writes in one round trip to the leader instead of two.
 one-round-trip: true
@@ -188,7 +188,7 @@ grpc-keepalive-timeout: 20s
 grpc-keepalive-min-time: 5s
 
 # Per-client limits. Clients are identified by user name, falling back to their certificate and then their address. 0 means
-# no limit. Rejected requests are safe to retry. See docs/limits.md.
+# no limit. Rejected requests are safe to retry. See docs/operate/quotas.md.
 limits:
   requests-per-second: 0
   # Number of requests allowed in a burst. 0 means one second's worth.
@@ -203,7 +203,7 @@ limits:
   addresses: {}
 
 # --- Audit log --------------------------------------------------------------------------------------------------------
-# Records who requested what, as JSON lines. See docs/audit.md.
+# Records who requested what, as JSON lines. See docs/operate/audit.md.
 audit:
   # A file path, stdout, or otlp://HOST:PORT for an OpenTelemetry collector. Leave empty to disable the audit log.
   output: ""
@@ -251,7 +251,7 @@ snapshot-catchup-entries: 5000
 # One member uploads every write within about a second. Use `quorateutl restore` to restore to any point in time.
 backup:
   # An existing directory, such as a network mount, or s3://BUCKET/PATH, gs://BUCKET/PATH or az://CONTAINER/PATH. Set it on
-  # all members, or leave it empty to disable continuous backup. Credentials come from the environment. See docs/backup.md.
+  # all members, or leave it empty to disable continuous backup. Credentials come from the environment. See docs/operate/backup.md.
   destination: ""
   # How often to upload new writes. Cloud storage providers charge for each upload.
   interval: 1s
@@ -307,7 +307,7 @@ console-descriptors: ""
 # --- Tracing ----------------------------------------------------------------------------------------------------------
 # Send request traces to an OpenTelemetry collector.
 enable-distributed-tracing: false
-# Address of the collector, which must accept OTLP over gRPC. To enable TLS, use the OTEL_* variables in docs/tracing.md.
+# Address of the collector, which must accept OTLP over gRPC. To enable TLS, use the OTEL_* variables in docs/operate/tracing.md.
 distributed-tracing-address: localhost:4317
 # Requests to sample per million, unless the client makes the sampling decision.
 distributed-tracing-sampling-rate: 0
@@ -346,7 +346,7 @@ force-new-cluster: false
 # Vote even though log entries up to this index, and no further, were lost. The member logs the index while it waits.
 # Acknowledged writes are lost if no running voter has them. A value applies to one loss only.
 unsafe-accept-log-loss: 0
-# Unsafe behaviors of etcd to bring back, such as keep-revision. docs/safe-defaults.md lists the names.
+# Unsafe behaviors of etcd to bring back, such as keep-revision. docs/etcd/safe-defaults.md lists the names.
 unsafe-allow: []
 # Don't sync writes to disk. A crash can then lose acknowledged writes.
 unsafe-no-fsync: false

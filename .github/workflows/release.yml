@@ -2,7 +2,7 @@
 # published until all tests have passed and a reviewer has approved the run. The repository's environment `release` must
 # name the reviewers. In a private repository, attestations need GitHub Enterprise Cloud.
 #
-# docs/install.md says how to verify the signatures. They need no keys: they prove that this workflow made the files.
+# docs/start/install.md says how to verify the signatures. They need no keys: they prove that this workflow made the files.
 name: Release
 on:
   push:

@@ -24,7 +24,7 @@ tests:
           - exp_labels: &year {severity: warning, instance: m1, file: year.pem, subject: CN=year}
             exp_annotations:
               summary: certificate CN=year in year.pem on m1 expires in 20d 0h 0m 0s
-              runbook_url: &runbook http://localhost:2379/console/docs/monitoring.md#certificateexpiressoon
+              runbook_url: &runbook http://localhost:2379/console/docs/reference/alerts.md#certificateexpiressoon
       # The short one was not renewed, and has expired.
       - eval_time: 3d1h
         alertname: CertificateExpiresSoon
@@ -59,7 +59,7 @@ tests:
           - exp_labels: {severity: warning, instance: m2}
             exp_annotations:
               summary: "the store of m2 is near its quota, or will reach it within a day: see its log for the prefixes that grow"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#storefillsup
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#storefillsup
   - interval: 5m
     input_series:
       - series: quorate_quota_history_bytes{kind="prefix",name="/a/"}
@@ -75,7 +75,7 @@ tests:
           - exp_labels: {severity: warning, kind: prefix, name: /a/}
             exp_annotations:
               summary: prefix /a/ uses 95% of its quota
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#quotanearlimit
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#quotanearlimit
   - interval: 1m
     input_series:
       - series: quorate_leader_handovers_total{instance="m1",reason="stalled_store"}
@@ -93,7 +93,7 @@ tests:
           - exp_labels: {severity: warning, instance: m1, reason: stalled_store}
             exp_annotations:
               summary: "m1 has given up its leadership: stalled_store"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#leaderhandedover
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#leaderhandedover
       - eval_time: 25m
         alertname: LeaderHandedOver
       - eval_time: 10m
@@ -102,7 +102,7 @@ tests:
           - exp_labels: {severity: warning, instance: m1}
             exp_annotations:
               summary: m1 is far behind the leader, or its log hangs
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#memberlags
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#memberlags
       - eval_time: 15m
         alertname: MemberLags
   - interval: 1m
@@ -128,28 +128,28 @@ tests:
           - exp_labels: {severity: critical, instance: m1, part: store}
             exp_annotations:
               summary: "the store of m1 is corrupt, and the member has not repaired it"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#corruptfiles
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#corruptfiles
       - eval_time: 10m
         alertname: MemberRepaired
         exp_alerts:
           - exp_labels: {severity: warning, instance: m1}
             exp_annotations:
               summary: "m1 had corrupt files and has repaired them: check its disk"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#memberrepaired
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#memberrepaired
       - eval_time: 10m
         alertname: StoreWritesStalled
         exp_alerts:
           - exp_labels: {severity: warning, instance: m1}
             exp_annotations:
               summary: "the storage engine of m1 delays writes"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#storewritesstalled
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#storewritesstalled
       - eval_time: 6h
         alertname: FilesNotVerified
         exp_alerts:
           - exp_labels: {severity: warning, instance: m1, part: store}
             exp_annotations:
               summary: "the store of m1 has not been verified in time"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#filesnotverified
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#filesnotverified
   - interval: 15s
     input_series:
       - series: quorate_replica_lag_seconds{instance="r1"}
@@ -163,7 +163,7 @@ tests:
           - exp_labels: {severity: warning, instance: r1}
             exp_annotations:
               summary: "the replica r1 lags by 5s"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#replicalags
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#replicalags
   - interval: 1m
     input_series:
       - series: quorate_diverged_peers{instance="m1"}
@@ -181,14 +181,14 @@ tests:
           - exp_labels: {severity: critical, instance: m1}
             exp_annotations:
               summary: "m1 and a diverged member both take writes"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#splitbrain
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#splitbrain
       - eval_time: 6m
         alertname: DivergedPeer
         exp_alerts:
           - exp_labels: {severity: warning, instance: m2}
             exp_annotations:
               summary: "m2 meets a diverged member"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#divergedpeer
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#divergedpeer
   - interval: 1m
     input_series:
       - series: quorate_problem{instance="m1", kind="store_full"}
@@ -205,7 +205,7 @@ tests:
           - exp_labels: {severity: critical, instance: m1, kind: store_full}
             exp_annotations:
               summary: "m1 rejects writes, because the alarm NOSPACE is active"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#storefull
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#storefull
   - name: a cluster that never started has no quorum, whatever another cluster does
     interval: 1m
     input_series:
@@ -222,7 +222,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate/a}
             exp_annotations:
               summary: "Prometheus finds neither a leader nor a majority of the voters of quorate/a"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdinsufficientmembers
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#etcdinsufficientmembers
   - name: a pod may change its address, but must not disappear
     interval: 1m
     input_series:
@@ -241,7 +241,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "Prometheus finds neither a leader nor a majority of the voters of quorate"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdinsufficientmembers
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#etcdinsufficientmembers
   - name: learners of etcd neither vote nor prove that there is a leader
     interval: 1m
     input_series:
@@ -266,7 +266,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "Prometheus finds neither a leader nor a majority of the voters of quorate"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdinsufficientmembers
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#etcdinsufficientmembers
   - name: a dead replica is no lost quorum
     interval: 1m
     input_series:
@@ -283,7 +283,7 @@ tests:
           - exp_labels: {severity: warning, job: quorate}
             exp_annotations:
               summary: "1 members are down, or the others cannot reach them"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdmembersdown
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#etcdmembersdown
   - name: a promoted replica votes, and may move to the other job
     interval: 1m
     input_series:
@@ -300,14 +300,14 @@ tests:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "Prometheus finds neither a leader nor a majority of the voters of quorate"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdinsufficientmembers
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#etcdinsufficientmembers
       - eval_time: 30m
         alertname: etcdInsufficientMembers
         exp_alerts:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "Prometheus finds neither a leader nor a majority of the voters of quorate"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdinsufficientmembers
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#etcdinsufficientmembers
   - name: a replica that keeps losing its leader is no election
     interval: 1m
     input_series:
@@ -326,7 +326,7 @@ tests:
           - exp_labels: {severity: warning, job: b}
             exp_annotations:
               summary: "15 leader changes in 15 minutes: check disks and network"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdhighnumberofleaderchanges
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#etcdhighnumberofleaderchanges
   - name: failed calls count only on members
     interval: 1m
     input_series:
@@ -343,7 +343,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate, instance: m1, grpc_method: Put}
             exp_annotations:
               summary: "100% of the calls of Put on m1 fail"
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdhighnumberoffailedgrpcrequests
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#etcdhighnumberoffailedgrpcrequests
   - name: a dead member does not stall
     interval: 1m
     input_series:
@@ -391,7 +391,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate, prefix: s/lost/}
             exp_annotations:
               summary: the service s/lost/ has no instances
-              runbook_url: http://localhost:2379/console/docs/monitoring.md#servicedown
+              runbook_url: http://localhost:2379/console/docs/reference/alerts.md#servicedown
       - eval_time: 23h
         alertname: ServiceDown
         exp_alerts: *lost

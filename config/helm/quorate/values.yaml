@@ -70,7 +70,7 @@ persistence:
   whenDeleted: Retain
   whenScaled: Retain
 
-# Creates the cluster from a snapshot that you copy into the first pod. See docs/helm-recovery.md.
+# Creates the cluster from a snapshot that you copy into the first pod. See docs/operate/helm.md#restore.
 restore:
   enabled: false
 

@@ -7,15 +7,26 @@ use std::path::Path;
 
 const DOCS: &str = "../../../docs";
 
+/// The folders of the manual. The pages for developers are elsewhere, and members don't serve them.
+const FOLDERS: [&str; 7] = [
+    "start",
+    "apps",
+    "operate",
+    "recover",
+    "etcd",
+    "about",
+    "reference",
+];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed={DOCS}");
-    let mut names = Vec::new();
-    for directory in ["", "tutorials/"] {
+    let mut names = vec!["SUMMARY.md".to_owned()];
+    for directory in FOLDERS {
         for entry in std::fs::read_dir(Path::new(DOCS).join(directory))? {
-            names.push(format!("{directory}{}", entry?.file_name().to_string_lossy()));
+            names.push(format!("{directory}/{}", entry?.file_name().to_string_lossy()));
         }
     }
-    names.retain(|name| name.ends_with(".md") && !["ARCHITECTURE.md", "README.md"].contains(&&**name));
+    names.retain(|name| name.ends_with(".md"));
     names.extend(programs(&names)?);
     names.sort();
     names.dedup();
@@ -34,8 +45,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let out = std::env::var("OUT_DIR")?;
     let out = Path::new(&out);
     std::fs::write(out.join("manual.rs"), format!("&[{pages}]"))?;
-    let redirects = redirects(&read("book.toml")?);
-    std::fs::write(out.join("redirects.rs"), format!("&{redirects:?}"))?;
     println!("cargo:rerun-if-changed=web");
     Ok(copy_without_docs(Path::new("web"), out)?)
 }
@@ -47,32 +56,15 @@ fn read(name: &str) -> std::io::Result<String> {
 /// Returns the example programs that the tutorials link to. Their directory can also contain a reader's build output.
 fn programs(names: &[String]) -> std::io::Result<Vec<String>> {
     let mut programs = Vec::new();
-    for name in names.iter().filter(|name| name.starts_with("tutorials/")) {
+    for name in names.iter().filter(|name| name.starts_with("apps/")) {
         let text = read(name)?;
         let paths = text
             .split("](code/")
             .skip(1)
             .filter_map(|rest| rest.split(')').next());
-        programs.extend(paths.map(|path| format!("tutorials/code/{path}")));
+        programs.extend(paths.map(|path| format!("apps/code/{path}")));
     }
     Ok(programs)
-}
-
-/// Returns mdBook's table of redirects, with the names that the pages have here.
-fn redirects(book: &str) -> Vec<(String, String)> {
-    let name = |quoted: &str| {
-        let address = quoted.trim_matches('"').trim_start_matches('/');
-        address
-            .replace("index.html", "SUMMARY.md")
-            .replace(".html", ".md")
-    };
-    let table = book.lines().skip_while(|line| *line != "[output.html.redirect]");
-    table
-        .skip(1)
-        .take_while(|line| !line.starts_with('['))
-        .filter_map(|line| line.split_once(" = "))
-        .map(|(old, new)| (name(old), name(new)))
-        .collect()
 }
 
 /// Copies files without their JSDoc comments and their indentation, which browsers don't need. Line numbers stay the same.
@@ -118,8 +110,6 @@ fn render(page: &str, text: &str, names: &[String]) -> String {
     let (mut events, mut missing_file, mut in_image) = (Vec::new(), None, false);
     for (mut event, range) in Parser::new_ext(text, Options::ENABLE_TABLES).into_offset_iter() {
         match &mut event {
-            // A renamed heading keeps its old anchor in an empty element.
-            Event::InlineHtml(tag) if tag.starts_with("<a id=\"") || &**tag == "</a>" => {}
             Event::Html(_) | Event::InlineHtml(_) => continue,
             Event::Start(Tag::Image { .. }) | Event::End(TagEnd::Image) => {
                 in_image = !in_image;

@@ -1,4 +1,4 @@
-//! Generates docs/settings-reference.md from the flag table.
+//! Generates docs/reference/settings.md from the flag table.
 
 use crate::cli::help::{groups, names};
 use crate::flag::{Flag, Kind, Support};
@@ -17,29 +17,41 @@ This page lists the settings of the `quorate` server. You can specify a setting 
   Dots indicate nesting, so `backup.interval` is the `interval` key in the `backup` section.
 
 `TIME` is a duration such as `300ms` or `1h30m`, and `BYTES` is a size such as `1048576` or `8GiB`. See
-[Configure a member](configuration.md) for the full syntax, and [Server commands](quorate-reference.md) for the subcommands.";
+[Configure a member](../operate/settings.md) for the full syntax, and [Server commands](quorate.md) for the subcommands.";
 
 /// The pages that explain each group of settings.
 const GUIDES: &[(&str, &str)] = &[
-    ("Member", "[Addresses](configuration.md#addresses)"),
-    ("Cluster", "[Add, remove and replace members](membership.md)"),
-    ("Discovery", "[Cluster discovery](discovery.md)"),
-    ("TLS for clients", "[TLS](tls.md)"),
-    ("Authentication", "[Users and roles](auth.md)"),
-    ("Monitoring and HTTP", "[Set up monitoring](prometheus.md)"),
-    ("Tracing", "[Tracing](tracing.md)"),
-    ("Limits", "[Limits and quotas](limits.md)"),
-    ("Per-client limits", "[Limits and quotas](limits.md)"),
-    ("Audit log", "[Audit log](audit.md)"),
-    ("Compaction", "[History retention](retention.md)"),
-    ("Continuous backup", "[Back up a cluster](backup.md)"),
+    ("Member", "[Addresses](../operate/settings.md#addresses)"),
+    (
+        "Cluster",
+        "[Add, remove and replace members](../operate/members.md)",
+    ),
+    (
+        "Discovery",
+        "[Cluster discovery](../operate/manual-setup.md#bootstrap-and-discovery)",
+    ),
+    ("TLS for clients", "[TLS](../operate/certificates.md)"),
+    ("Authentication", "[Users and roles](../operate/users.md)"),
+    (
+        "Monitoring and HTTP",
+        "[Set up monitoring](../operate/monitoring.md)",
+    ),
+    ("Tracing", "[Tracing](../operate/tracing.md)"),
+    ("Limits", "[Limits and quotas](../operate/quotas.md)"),
+    ("Per-client limits", "[Limits and quotas](../operate/quotas.md)"),
+    ("Audit log", "[Audit log](../operate/audit.md)"),
+    (
+        "Compaction",
+        "[History retention](../operate/settings.md#history-retention)",
+    ),
+    ("Continuous backup", "[Back up a cluster](../operate/backup.md)"),
     (
         "Storage and tuning",
-        "[Sizing](sizing.md) and [Tuning](tuning.md)",
+        "[Sizing](../operate/sizing.md) and [Tuning](../operate/sizing.md#tuning)",
     ),
     (
         "Consistency checks and recovery",
-        "[Data corruption](corruption.md) and [Disaster recovery](emergency.md)",
+        "[Data corruption](../recover/corruption.md) and [Disaster recovery](../recover/outage.md)",
     ),
 ];
 
@@ -62,7 +74,7 @@ fn the_settings_reference_is_current() {
         blocks.extend([text.to_owned(), items.join("\n")]);
     }
     golden::check(
-        concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/settings-reference.md"),
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/settings.md"),
         &(blocks.join("\n\n") + "\n"),
     );
 }

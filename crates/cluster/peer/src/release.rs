@@ -14,7 +14,7 @@ const OLDEST: Version = Version::new(0, 6);
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[error(
     "Quorate {0} cannot be in a cluster with this version, which needs 0.6 or later; upgrade all members to 0.6 first, \
-     and only then to this version (docs/upgrades.md)"
+     and only then to this version (docs/operate/upgrade.md)"
 )]
 pub struct Outdated(String);
 

@@ -15,7 +15,7 @@ pub enum Error {
     /// The log and the store do not match, or one of them was restored from an older copy.
     #[error(
         "log and store do not match: {0}. Put back the log and the store from the same point in time, or keep \
-         the files and rebuild this member from the others (see docs/membership.md#replace-one-member); if there \
+         the files and rebuild this member from the others (see docs/operate/members.md#replace-one-member); if there \
          is no other member, restore it from a backup"
     )]
     Contradiction(String),

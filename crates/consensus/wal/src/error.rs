@@ -27,7 +27,7 @@ pub enum Error {
     #[error(
         "WAL is corrupt: {file} at offset {offset}: {reason}. Nothing was changed. Check the disk. If the member \
          doesn't repair itself, keep its files and rebuild this member from the others (see \
-         docs/membership.md#replace-one-member); if there is no other member, restore it from a backup"
+         docs/operate/members.md#replace-one-member); if there is no other member, restore it from a backup"
     )]
     Corrupt {
         /// File name within the directory of the log.

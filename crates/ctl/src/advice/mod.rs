@@ -15,11 +15,11 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// A member that lags refuses requests with the same error as one without a leader. Neither tells how the others are.
 pub const NO_LEADER: &str = "The member has no leader, or lags far behind it: 'quoratectl top' shows all members. If the \
                          others work, check this member's disk and network. If a majority is down, start the missing \
-                         members. See docs/emergency.md#no-quorum";
+                         members. See docs/recover/outage.md#no-quorum";
 const NO_RESPONSE: &str = "No endpoint responds in time. A member that accepts connections without responding is frozen, \
-     overloaded, or waits for its first quorum since its start. See docs/emergency.md#no-member-responds";
+     overloaded, or waits for its first quorum since its start. See docs/recover/outage.md#no-member-responds";
 const NO_LOGIN: &str = "Login timed out. Check that most members are running. If they are only slow, raise --dial-timeout. \
-     See docs/emergency.md#no-member-responds";
+     See docs/recover/outage.md#no-member-responds";
 pub const EXPECTS_TLS: &str = "The server expects TLS, or this is its peer port: use https:// with --cacert, and a client URL in --endpoints.";
 const PEER_PORT: &str =
     "This looks like the peer port (2380 by default): set --endpoints to a client URL (2379 by default).";

@@ -21,7 +21,7 @@ pub(crate) fn old_overview(loaded_ms: i64, now_ms: i64, reason: &str) -> String 
     format!(
         "UNKNOWN: The state of the cluster could not be read for {}: {}.\n  \
          Members that this machine cannot reach may still be working. Check their processes and logs. Don't use \
-         `--force-new-cluster` or restore a backup yet.\n  See docs/emergency.md#no-member-responds\n\nOLD: Everything below is from {}.\n\n",
+         `--force-new-cluster` or restore a backup yet.\n  See docs/recover/outage.md#no-member-responds\n\nOLD: Everything below is from {}.\n\n",
         period(now_ms - loaded_ms),
         printable(reason.as_bytes()),
         time(loaded_ms),

@@ -263,7 +263,8 @@ fn data_that_cannot_be_refreshed_is_old() {
         "{shown}"
     );
     assert!(
-        shown.contains("restore a backup yet.") && shown.contains("docs/emergency.md#no-member-responds"),
+        shown.contains("restore a backup yet.")
+            && shown.contains("docs/recover/outage.md#no-member-responds"),
         "{shown}"
     );
     app.loaded(&Screen::Overview, healthy());

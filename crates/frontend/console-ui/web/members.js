@@ -99,7 +99,7 @@ async function send(path, request) {
 function obstacle() {
   if (cluster.obstacle()) return 'The state of the cluster is unknown, and so is the effect on its quorum.';
   if (cluster.hasNoLeader() || !mayHaveQuorum(cluster.members())) {
-    return ['Members cannot be changed without a quorum. See ', manualLink('docs/emergency.md#no-quorum')];
+    return ['Members cannot be changed without a quorum. See ', manualLink('docs/recover/outage.md#no-quorum')];
   }
   const own = cluster.ownMember();
   return own?.is_learner && !cluster.replicaOf(own) ? [`${nameOf(own)} is a learner, which accepts no changes. `, atLeader()] : undefined;

@@ -55,7 +55,7 @@ function removedNotice() {
 
 /**
  * Returns a link to a page of the manual.
- * @param {string} page Such as `docs/emergency.md#no-quorum`.
+ * @param {string} page Such as `docs/recover/outage.md#no-quorum`.
  * @param {string} [base] The address of another member's console.
  */
 export function manualLink(page, base = '') {
@@ -98,7 +98,7 @@ function noResponse(cause, isServerLost) {
           h('p', {}, 'Members that this page cannot reach may still be working.', otherMembers()),
           h('p', {}, 'Safe: check the processes and their logs, and start members that have stopped.'),
           h('p', {}, 'Not safe yet: forcing a new cluster, a restore, or deleting data.'),
-          h('p', { class: 'advice' }, 'See ', manualLink('docs/emergency.md#no-member-responds', otherConsoles()[0]?.address)),
+          h('p', { class: 'advice' }, 'See ', manualLink('docs/recover/outage.md#no-member-responds', otherConsoles()[0]?.address)),
         ],
     isServerLost && button('Retry now', connection.retry, undefined),
   );

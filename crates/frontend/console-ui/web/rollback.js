@@ -23,7 +23,7 @@ const LIST_MAX = 200;
 const OTHERS_MAX = 3;
 /** Number of prefixes that are offered for one key. */
 const LEVELS_MAX = 4;
-const OTHER_SOURCES = 'An export, a snapshot or a backup may still have the keys. See docs/undo.md#after-a-compaction';
+const OTHER_SOURCES = 'An export, a snapshot or a backup may still have the keys. See docs/apps/undo.md#after-a-compaction';
 
 /**
  * @typedef {{ key: string, value?: string, lease?: string, mod_revision?: string }} KeyValue

@@ -67,7 +67,7 @@ pub struct Options {
     pub call_histograms: bool,
     /// `--metrics-service-prefixes`: key prefixes whose services appear in the metrics.
     pub service_prefixes: Vec<String>,
-    /// Prints the headers of HTTP/2 requests to standard error; see `GODEBUG` in docs/configuration.md.
+    /// Prints the headers of HTTP/2 requests to standard error; see `GODEBUG` in docs/operate/settings.md.
     pub print_headers: bool,
     /// `--enable-grpc-gateway`: serves JSON under `/v3/`.
     pub json: bool,

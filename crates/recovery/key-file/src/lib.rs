@@ -1,4 +1,4 @@
-//! The files of `export` and `import`, for `quoratectl` and the console. docs/import-formats.md describes the formats.
+//! The files of `export` and `import`, for `quoratectl` and the console. docs/reference/import-formats.md describes the formats.
 //!
 //! Files are read and written as streams. The readers of the crate `document` hand their entries to a builder, which
 //! sorts them on disk and checks the whole file before anything is written. A member does that in a child process. All items

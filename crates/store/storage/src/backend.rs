@@ -202,7 +202,7 @@ pub enum Error {
     /// A checksum or the structure of the files is wrong, so their contents are lost.
     #[error(
         "the store is corrupt: {0}. Check the disk. If the member doesn't repair itself, rebuild it from the others (see \
-         docs/membership.md#replace-one-member); if none of them has the data, restore the cluster from a backup"
+         docs/operate/members.md#replace-one-member); if none of them has the data, restore the cluster from a backup"
     )]
     Corrupt(String),
     /// Reading or writing failed, for example because the disk is full.

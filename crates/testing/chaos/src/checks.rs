@@ -10,11 +10,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
-/// The settings, and the parts of docs/sizing.md that have none: 32 MiB of log entries, connections and recent events.
+/// The settings, and the parts of docs/operate/sizing.md that have none: 32 MiB of log entries, connections and recent events.
 const MEMORY_LIMIT: u64 = STORAGE_MEMORY_BYTES + CLIENT_MEMORY_BYTES + (32 << 20) + (96 << 20);
 /// Size of the files of a store once it has freed its compacted history. The data is far below the quota.
 const STORE_LIMIT: u64 = 2 * QUOTA_BYTES;
-/// Size of the journals of fjall, which do not depend on the data (docs/sizing.md).
+/// Size of the journals of fjall, which do not depend on the data (docs/operate/sizing.md).
 const JOURNALS_LIMIT: u64 = 200 << 20;
 /// A read is late if writes that began after it have been succeeding for this long.
 const READ_DELAY: Duration = Duration::from_millis(250);

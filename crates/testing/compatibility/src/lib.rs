@@ -1,4 +1,4 @@
-//! Checks that this version keeps the promises of earlier releases (docs/upgrades.md).
+//! Checks that this version keeps the promises of earlier releases (docs/operate/upgrade.md).
 //!
 //! - [`surface`]: flags, YAML keys, commands, routes, metrics and the items of `proto/`.
 //! - [`json`]: the output of the tools for scripts.

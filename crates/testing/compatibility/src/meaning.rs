@@ -40,7 +40,7 @@ enum Finding {
     /// The release rejects it.
     Invalid,
     Kept,
-    /// It has another effect, for a reason that docs/upgrades.md lists.
+    /// It has another effect, for a reason that docs/operate/upgrade.md lists.
     Changed(&'static str, String),
     Broken(String),
 }

@@ -332,7 +332,7 @@ install_member() {
 
 explain_no_data() {
     echo "$NAME has no data and has not joined a cluster. It will not create one, because its cluster may exist already."
-    echo "If it has lost its data, run \"quorateutl setup apply\", or follow emergency.md if most members have."
+    echo "If it has lost its data, run \"quorateutl setup apply\", or follow docs/recover/outage.md if most members have."
     echo "If it has never run, it can join once the other members are running."
     echo "Only if the whole cluster has never run, run this on the workstation, and repeat the installers:"
     echo "  $ALLOW"

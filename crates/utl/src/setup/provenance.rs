@@ -133,7 +133,7 @@ impl Check<'_> {
 fn foreign(path: &Path) -> Failure {
     Failure::error(format!(
         "{} was not issued by this setup, and nothing was changed. Get new certificates from the CA that issued it, as \
-         \"Use your own CA\" in certificate-authorities.md describes",
+         docs/operate/certificates.md#use-your-own-ca describes",
         path.display()
     ))
 }

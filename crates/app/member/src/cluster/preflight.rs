@@ -13,7 +13,7 @@ const HAS_MAX_LEARNERS: Version = Version::new(3, 6);
 
 const UNREADABLE: &str =
     "the voters do not reveal --max-request-bytes and --auth-token; give this replica their values";
-const OLD_ETCD: &str = "before 3.7, etcd's members diverge after a writing transaction with a rejected read; see docs/mixed-clusters.md";
+const OLD_ETCD: &str = "before 3.7, etcd's members diverge after a writing transaction with a rejected read; see docs/etcd/migrate.md#clusters-with-etcd-members";
 
 #[derive(Debug)]
 pub enum Finding {

@@ -18,7 +18,7 @@ impl fmt::Display for Corrupt {
         write!(
             f,
             "the {} is corrupt: {reason}. The files are unchanged. Check the disk, and rebuild this member from the \
-             others (see docs/membership.md#replace-one-member), or restore the cluster from a backup",
+             others (see docs/operate/members.md#replace-one-member), or restore the cluster from a backup",
             part.name()
         )
     }

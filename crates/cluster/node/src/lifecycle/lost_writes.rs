@@ -121,7 +121,7 @@ async fn wait_for_operator(node: &NodeInner, index: u64) {
     if others().is_empty() && node.state.cluster().member(node.member).is_some() {
         let learners = match node.state.cluster().members().len() {
             1 => "",
-            _ => " A learner or replica may, and can take over (docs/emergency.md).",
+            _ => " A learner or replica may, and can take over (docs/recover/outage.md).",
         };
         return node.fail(Fault::other(format!(
             "the log has lost writes that were acknowledged, and no other voter has them.{learners} If you have a backup, restore it \

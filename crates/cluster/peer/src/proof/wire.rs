@@ -11,7 +11,7 @@ pub(crate) const PROOF: &str = "quorate-proof";
 
 /// Error for a request without a valid proof. Members repeat such a request.
 pub(crate) const UNPROVEN: &str = "the sender has not proved that it is a member: the receiver must list it, and reach its peer URL \
-                        (docs/threat-model.md#the-peer-port)";
+                        (docs/about/security.md#the-peer-port)";
 
 /// The sender of a request, as far as it is known.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -135,7 +135,7 @@ pub(super) async fn grant_role(client: &Client, name: &str) -> Result {
     let status = client.auth_status(AuthStatusRequest {}).await;
     if status.is_ok_and(|status| !status.enabled) {
         print_error!(
-            "Warning: authentication is disabled, so every client can still use all keys. See docs/auth.md"
+            "Warning: authentication is disabled, so every client can still use all keys. See docs/operate/users.md"
         );
     }
     Ok(())

@@ -204,7 +204,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
                 let noun = if leases == 1 { "lease" } else { "leases" };
                 print_error!(
                     "Warning: {name} holds {leases} {noun}. Clients that still use the old password will lose their \
-                     registrations and locks. See docs/auth.md#rotate-a-password"
+                     registrations and locks. See docs/operate/users.md#rotate-a-password"
                 );
             }
             context.print(Report::UserChangePassword(&response))

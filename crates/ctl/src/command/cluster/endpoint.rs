@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 const NO_COMMIT: &str = "failed to commit proposal: ";
 const COMPARE_HISTORIES: &str = "Compare both sides with `quorateutl split-brain show --data-dir DIR` on the member's machine.\n\
-    See docs/split-brain.md#choose-a-side";
+    See docs/recover/split-brain.md#choose-a-side";
 
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[

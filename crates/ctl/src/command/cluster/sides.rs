@@ -69,7 +69,7 @@ pub(super) async fn warning(mut reached: Vec<Reached>) -> Option<String> {
     let [one, other] = lasting_difference(&first, &ask().await)?.map(|index| &reached[index].endpoint);
     Some(format!(
         "{one} and {other} have separate quorums. If they should be one cluster, this is a split brain.\n  \
-         Replace no member before you have saved its keys. See docs/split-brain.md#the-sides-are-unaware-of-each-other"
+         Replace no member before you have saved its keys. See docs/recover/split-brain.md#the-sides-are-unaware-of-each-other"
     ))
 }
 

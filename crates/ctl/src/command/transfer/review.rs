@@ -307,7 +307,7 @@ impl Review<'_> {
         ))?;
         if leased > 0 {
             session.say(&format!(
-                "Skipping {} with a lease. See docs/undo.md#keys-with-leases",
+                "Skipping {} with a lease. See docs/apps/undo.md#keys-with-leases",
                 keys(leased)
             ))?;
         }

@@ -13,7 +13,7 @@ use restore_prefix::{CallError, Cluster, Error, RunError};
 use std::ffi::OsString;
 
 /// Where to find keys whose history is gone.
-pub(super) const OTHER_SOURCES: &str = "Older values may still be in one of these (see docs/undo.md#after-a-compaction):\n  \
+pub(super) const OTHER_SOURCES: &str = "Older values may still be in one of these (see docs/apps/undo.md#after-a-compaction):\n  \
     an export:             quoratectl import FILE\n  \
     a snapshot:            quorateutl backup restore-prefix PREFIX --from FILE\n  \
     the continuous backup: quorateutl backup restore-prefix PREFIX --from URL --to-time TIME";

@@ -170,7 +170,7 @@ function withCode(text) {
 
 /** Returns the text with links to the pages of the manual that it names. */
 function withLinks(text) {
-  const parts = text.split(/\b(docs\/[\w-]+\.md(?:#[\w-]+)?)/);
+  const parts = text.split(/\b(docs\/[\w/-]+\.md(?:#[\w-]+)?)/);
   return parts.map((part, i) => (i % 2 ? manualLink(part) : part));
 }
 

@@ -187,7 +187,7 @@ fn quorum(overview: &OverviewResponse, cut_off: &[u64], found: &mut Found) {
             0,
             format!("There is no leader, although {alive} of {total} voting members respond."),
             "An election takes a few seconds. If this lasts, look in `quoratectl events` for disks that hang, and check the \
-             network between the other members. Don't use `--force-new-cluster` or restore a backup.\nSee docs/emergency.md#no-quorum",
+             network between the other members. Don't use `--force-new-cluster` or restore a backup.\nSee docs/recover/outage.md#no-quorum",
         );
     } else if !has_quorum(overview) {
         found.add(
@@ -202,7 +202,7 @@ fn quorum(overview: &OverviewResponse, cut_off: &[u64], found: &mut Found) {
             "This is the view of one member. If it is only cut off, the others still work: ask each of them first.\n\
              Safe: start the missing members, and repair the network. No acknowledged write is lost.\n\
              Not safe while they may return: forcing a new cluster, a restore, or deleting data.\n\
-             See docs/emergency.md#no-quorum. If the majority is lost for good: docs/emergency.md#continue-from-one-member",
+             See docs/recover/outage.md#no-quorum. If the majority is lost for good: docs/recover/outage.md#continue-from-one-member",
         );
     } else if total > 1 && alive <= quorum && alive < total {
         found.add(
@@ -254,7 +254,7 @@ fn missing(member: &MemberOverview, has_quorum: bool, found: &mut Found) {
     };
     let if_lost = match has_quorum {
         true => {
-            "If it is lost for good, replace it with `quoratectl member remove` and `member add`. See docs/membership.md#replace-one-member"
+            "If it is lost for good, replace it with `quoratectl member remove` and `member add`. See docs/operate/members.md#replace-one-member"
         }
         false => "Members cannot be removed or added without a quorum.",
     };

@@ -3,14 +3,14 @@
 use super::kinds;
 use crate::pb::finding::Kind;
 
-const RUNBOOKS: &str = include_str!("../../../../../docs/monitoring.md");
+const RUNBOOKS: &str = include_str!("../../../../../docs/reference/alerts.md");
 
 /// Returns the next steps, and a line with the section of the manual.
 pub(super) fn advice(kind: Kind) -> String {
     let advice = kinds::of(kind)
         .runbook
         .and_then(|alert| from_runbook(RUNBOOKS, alert));
-    advice.unwrap_or_else(|| "Check its log.\nSee docs/troubleshooting.md".to_owned())
+    advice.unwrap_or_else(|| "Check its log.\nSee docs/recover/troubleshooting.md".to_owned())
 }
 
 /// Returns the paragraph of an alert's runbook that says what to do, on one line. The next line names the section that the
@@ -23,11 +23,11 @@ fn from_runbook(page: &str, alert: &str) -> Option<String> {
     let paragraph = lines.join(" ");
     let Some((steps, link)) = paragraph.split_once(" See [") else {
         return Some(format!(
-            "{paragraph}\nSee docs/monitoring.md#{}",
+            "{paragraph}\nSee docs/reference/alerts.md#{}",
             alert.to_lowercase()
         ));
     };
-    let (_, section) = link.strip_suffix(").")?.split_once("](")?;
+    let (_, section) = link.strip_suffix(").")?.split_once("](../")?;
     Some(format!("{steps}\nSee docs/{section}"))
 }
 
@@ -43,15 +43,15 @@ mod tests {
     #[test]
     fn the_advice_is_one_paragraph_of_the_runbook() {
         let page = "\n### Silent\n\nNo advice.\n\n### SlowDisk\n\nA cause.\n\n**What to do:** Check\nthe disk.\n\nDetails.\n\
-                    \n### Slow\n\n**What to do:** Wait. See\n[Waiting](other.md#waiting).\n";
+                    \n### Slow\n\n**What to do:** Wait. See\n[Waiting](../recover/other.md#waiting).\n";
         assert_eq!(from_runbook(page, "Silent"), None);
         assert_eq!(
             from_runbook(page, "SlowDisk").unwrap(),
-            "Check the disk.\nSee docs/monitoring.md#slowdisk"
+            "Check the disk.\nSee docs/reference/alerts.md#slowdisk"
         );
         assert_eq!(
             from_runbook(page, "Slow").unwrap(),
-            "Wait.\nSee docs/other.md#waiting"
+            "Wait.\nSee docs/recover/other.md#waiting"
         );
     }
 
@@ -77,12 +77,10 @@ mod tests {
                 .expect(&name);
             let text = read(file);
             assert!(
-                text.contains(&format!("<a id=\"{anchor}\"></a>"))
-                    || text
-                        .to_lowercase()
-                        .replace(',', "")
-                        .replace(' ', "-")
-                        .contains(&format!("#-{anchor}\n")),
+                text.to_lowercase()
+                    .replace(',', "")
+                    .replace(' ', "-")
+                    .contains(&format!("#-{anchor}\n")),
                 "{advice}"
             );
         }

@@ -71,7 +71,7 @@ pub(super) fn add_outages(overview: &OverviewResponse, health: &[MemberHealth], 
             Critical,
             0,
             description,
-            "Repair the disks named below. Don't use `--force-new-cluster` or restore a backup.\nSee docs/monitoring.md#memberlags",
+            "Repair the disks named below. Don't use `--force-new-cluster` or restore a backup.\nSee docs/reference/alerts.md#memberlags",
         );
     }
 }

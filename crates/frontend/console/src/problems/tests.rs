@@ -91,7 +91,7 @@ fn lost_members_are_critical_if_the_next_loss_stops_the_cluster() {
     };
     assert!(advises(&overview, "member remove"));
     lose(&mut overview, 2);
-    assert!(!advises(&overview, "member remove") && advises(&overview, "docs/emergency.md"));
+    assert!(!advises(&overview, "member remove") && advises(&overview, "docs/recover/outage.md"));
     assert_eq!(
         descriptions(&overview)[0],
         "Critical The quorum is in doubt: 2 of 5 voting members respond, and 3 are needed."
@@ -145,10 +145,7 @@ fn outages_name_existing_sections_of_the_manual() {
             let page =
                 std::fs::read_to_string(format!("{}/../../../docs/{page}", env!("CARGO_MANIFEST_DIR")));
             let page = page.unwrap().to_lowercase();
-            assert!(
-                page.contains(&title) || page.contains(&format!("<a id=\"{anchor}\">")),
-                "{reference}"
-            );
+            assert!(page.contains(&title), "{reference}");
         }
     }
 }
@@ -399,5 +396,10 @@ fn the_advice_for_a_full_store_follows_the_quota() {
         raised.advice.contains("alarm disarm") && !raised.advice.contains("raise"),
         "{raised:?}"
     );
-    assert!(raised.advice.contains("See docs/full-store.md"), "{raised:?}");
+    assert!(
+        raised
+            .advice
+            .contains("See docs/recover/troubleshooting.md#recover-from-a-full-store"),
+        "{raised:?}"
+    );
 }

@@ -17,7 +17,7 @@ pub fn lone_member_warning(node: &node::Handle, listed: &[String]) -> Option<Str
         "it is a cluster of its own, and does not share its writes with {}, because its data directory was created \
          without this initial-cluster. To form one cluster, stop the members, run `quorateutl member set-aside` on each, \
          and start them empty. To keep this member's data, restore its snapshot on all of them instead. If it should run \
-         alone, remove the others from initial-cluster. See docs/troubleshooting.md#each-member-is-a-cluster-of-its-own",
+         alone, remove the others from initial-cluster. See docs/recover/troubleshooting.md#each-member-is-a-cluster-of-its-own",
         listed.join(", ")
     ))
 }

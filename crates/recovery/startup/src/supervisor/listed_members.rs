@@ -38,7 +38,7 @@ impl Supervisor {
                      lists. To form one empty cluster, stop the members, run `quorateutl member set-aside` on each, and \
                      start them with --initial-cluster-state=new. To keep this member's data, remove the others from \
                      --initial-cluster, start it, and add them with `quoratectl member add`. See \
-                     docs/troubleshooting.md#each-member-is-a-cluster-of-its-own",
+                     docs/recover/troubleshooting.md#each-member-is-a-cluster-of-its-own",
                     others.urls.join(", ")
                 ),
             ));

@@ -62,7 +62,7 @@ impl Caller {
             member,
             history: testbed.history.clone(),
             pause: testbed.options.pause(),
-            // The exceptions of docs/membership.md: leaders that do not repeat writes, and members that need a snapshot.
+            // The exceptions of docs/about/guarantees.md#requests-in-flight: leaders that do not repeat writes, and members that need a snapshot.
             is_strict: shape.others == 0 && !shape.has_short_log,
             last_success: None,
         })

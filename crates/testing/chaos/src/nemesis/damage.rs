@@ -1,4 +1,4 @@
-//! Damage to files, within the limits of docs/corruption.md.
+//! Damage to files, within the limits of docs/recover/corruption.md.
 //!
 //! The repair of a log needs a quorum of the other members, so only a minority gets damage that can stop it. Further
 //! members get only a flipped bit in an old record while they run, and the nemesis then leaves them running. One copy
@@ -271,7 +271,7 @@ impl Nemesis<'_> {
                     format!("m{member} does not repair itself: {error}"),
                 );
             }
-            // For files of the member itself, docs/troubleshooting.md has this advice.
+            // For files of the member itself, docs/recover/troubleshooting.md has this advice.
             if is_advised || part == Part::Identity && !host.last_words.borrow().is_empty() {
                 return self.replace(member, random, None).await;
             }

@@ -1,4 +1,4 @@
-//! Actions of an operator who follows docs/emergency.md.
+//! Actions of an operator who follows docs/recover/outage.md.
 
 use super::Nemesis;
 use super::damage::Damage;

@@ -14,7 +14,7 @@ pub enum Kind {
     FalseVerdict,
 }
 
-/// The harm or the risk at a twin that allows this build to be worse. `docs/compatibility.md` lists the cases.
+/// The harm or the risk at a twin that allows this build to be worse. `docs/etcd/differences.md` lists the cases.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Exception {
     TwinForked,

@@ -17,7 +17,7 @@ const { connect } = tls;
 tls.connect = (options, listener) => connect(isIP(options.servername) ? { ...options, servername: "" } : options, listener);
 
 /**
- * Returns the settings that docs/client-settings.md recommends.
+ * Returns the settings that docs/apps/clients.md#keep-leases-through-failures recommends.
  * @param {string[]} hosts
  * @returns {Partial<import("etcd3").IOptions>}
  */

@@ -1,6 +1,6 @@
 """Service instances that use pyetcd. See ../go/fleet/driver.go for the protocol.
 
-The library recovers from nothing by itself, so each instance connects again after any error, as docs/connect.md says.
+The library recovers from nothing by itself, so each instance connects again after any error, as docs/apps/clients.md says.
 """
 
 import functools

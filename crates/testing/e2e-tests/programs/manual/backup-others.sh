@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# "Restore on start" of rare-recoveries.md, and snapshots.md.
+# "Restore on start" of docs/recover/rare.md, and "Snapshot files" of docs/operate/backup.md.
 
 # Restore on start
 edit '/^backup:/a\  restore-on-start: true' node1 node2 node3
@@ -13,14 +13,6 @@ start node1 node2 node3
 await has_value greeting saved
 healthy node1 node2 node3
 
-# Back up every six hours
-take '#!/bin/sh'
-localize "$COMMAND" >node1/usr/local/bin/quorate-backup
-chmod +x node1/usr/local/bin/quorate-backup
-cp certs/root.{pem,key} node1/etc/quorate
-# cron does not have the password.
-unset ETCDCTL_USER
-run /usr/local/bin/quorate-backup
-quorateutl snapshot status node1/var/backups/quorate/*.db
-run "echo '0 */6"
-log_in
+# Snapshot files
+poll 'quoratectl --command-timeout=1h snapshot save'
+run 'quorateutl snapshot status'

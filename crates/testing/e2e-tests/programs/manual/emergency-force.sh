@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The forced recovery of emergency.md, "Replace one member" of membership.md, and the way back in rare-recoveries.md.
+# "Continue from one member", "Replace one member" and "Undo a recovery".
 start_cluster
 
 # Continue from one member. The clients have seen writes that the survivor lacks.
@@ -34,7 +34,7 @@ poll 'quoratectl endpoint health'
 await are_voters node1 node2 node3
 check_clients
 
-# Go back
+# Undo the recovery
 run 'systemctl stop' node1 node2 node3
 run 'quorateutl member export' node2
 run 'quorateutl member restore' node2

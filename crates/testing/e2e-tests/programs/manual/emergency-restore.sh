@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# emergency.md up to the forced recovery, and restore.md.
+# docs/recover/outage.md up to the forced recovery, and docs/recover/restore.md.
 start_cluster
 
 # No quorum

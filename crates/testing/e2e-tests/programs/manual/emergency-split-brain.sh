@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# split-brain.md. node1 bootstraps an empty cluster while the others are down.
+# docs/recover/split-brain.md. node1 bootstraps an empty cluster while the others are down.
 # The clients use only node1, so they are on the side that loses.
 CLIENT_ENDPOINTS=$(urls node1) start_cluster
 end TERM node2 node3

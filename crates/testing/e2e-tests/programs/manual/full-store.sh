@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# full-store.md, on one member that doesn't compact by itself.
+# docs/recover/troubleshooting.md#recover-from-a-full-store, on one member that doesn't compact by itself.
 mkdir node1
 quorate --data-dir node1/data --quota-backend-bytes 2MiB >node1/journal 2>&1 &
 await quoratectl endpoint health

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2029 # the machines run the commands that the workstation has put together
-# go-zero.md. Machine 4 runs twelve services with proxies, and machine 5 twelve without. Then each member fails.
+# docs/apps/go-zero.md. Machine 4 runs twelve services with proxies, and machine 5 twelve without. Then each member fails.
 for n in 1 2 3 4 5; do boot $n; done
 substitute 10.0.1.1 10.0.0.4
 APPLICATIONS=(shop stock till web)

@@ -116,7 +116,7 @@ log_in() { export ETCDCTL_USER=root:secret ETCDCTL_CERT=$WORK/certs/operator.pem
 
 has_root() { quoratectl user add root:secret || quoratectl user get root; }
 
-# Brings the three provisioned machines to the state at the end of production.md, with one key and running clients.
+# Brings the three provisioned machines to the state at the end of docs/operate/production.md, with one key and running clients.
 start_cluster() {
     start node1 node2 node3
     healthy node1 node2 node3
@@ -139,7 +139,7 @@ restore_others() {
     done
 }
 
-# restore_newest PREVIOUS [FLAG …]: the procedure "Go back", or a restore of the current data if PREVIOUS is empty.
+# restore_newest PREVIOUS [FLAG …]: the procedure "Undo a recovery", or a restore of the current data if PREVIOUS is empty.
 restore_newest() {
     local MACHINE
     end TERM node1 node2 node3

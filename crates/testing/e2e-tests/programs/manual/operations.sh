@@ -36,7 +36,7 @@ quoratectl auth enable
 quoratectl user add shop --no-password --prefix shop/
 check_clients
 
-# upgrades.md
+# docs/operate/upgrade.md
 run '. quorate-setup'
 run 'quoratectl endpoint health'
 run 'quoratectl snapshot save'
@@ -67,7 +67,7 @@ quoratectl role add setup/shop
 quoratectl user grant-role shop setup/shop
 apply
 
-# audit.md, whose settings the members have already.
+# docs/operate/audit.md, whose settings the members have already.
 take audit:
 grep -qxF "${COMMAND#*$'\n'}" 10.0.0.1/etc/quorate/quorate.yaml
 run 'install -d' "${VOTERS[@]}"
@@ -79,7 +79,7 @@ await grep -q '"key":"audited"' 10.0.0.1/log/quorate/audit.log
 take jq
 (cd 10.0.0.1/log/quorate && eval "${COMMAND//\/config\/db/audited}") | grep -q '"method":"Put"'
 
-# backup.md. Each machine has the destination at /var/bucket.
+# docs/operate/backup.md. Each machine has the destination at /var/bucket.
 add_block settings
 describe 's,destination: .*,destination: /var/bucket,'
 echo AWS_REGION=nowhere >"$SETUP/secrets/credentials.env"
@@ -91,7 +91,7 @@ rm "$SETUP/secrets/credentials.env"
 apply | grep "still has credentials.env"
 : >"$SETUP/secrets/credentials.env"
 
-# replicas.md
+# docs/operate/replicas.md
 add_block members
 run 'quorateutl setup apply'
 poll 'quoratectl member list'
@@ -99,7 +99,7 @@ poll 'quoratectl member list'
 REPLICAS=b1
 check_clients
 
-# membership.md, with the installer in place of apply.
+# Members by hand, with the installer in place of apply.
 add_to members '  node4: 10.0.0.4'
 install node4 4
 poll 'quoratectl member add node4'
@@ -122,7 +122,7 @@ poll 'quoratectl member promote'
 poll 'quoratectl endpoint health'
 check_clients
 
-# storage-engines.md
+# docs/operate/storage-engines.md
 FIRST=$STEP
 for machine in "${VOTERS[@]}"; do
     STEP=$FIRST
@@ -138,7 +138,7 @@ for machine in "${VOTERS[@]}"; do
 done
 check_clients
 
-# tls.md
+# docs/operate/certificates.md
 cp -r "$SETUP/clients/shop" old-shop
 for beginning in 'quorateutl setup renew' 'quorateutl setup renew shop --revoke'; do
     run "$beginning"
@@ -147,7 +147,7 @@ done
 is_rejected old-shop 1 2 3 5
 check_clients
 
-# backup.md, continued, and snapshots.md
+# docs/operate/backup.md, continued
 # The quick restarts can have left writes without a time, and the warning about that is not on the page.
 for beginning in list verify verify; do
     take "quorateutl backup $beginning"
@@ -156,15 +156,10 @@ for beginning in list verify verify; do
     [ $beginning != list ] || COMMAND+=" | awk '!/ to / || !seen++'"
     await attempt_and_report
 done
-take '#!/bin/sh'
-echo "$COMMAND" >10.0.0.1/local/quorate-backup
-chmod +x 10.0.0.1/local/quorate-backup
-cp "$SETUP"/clients/root/root.{pem,key} 10.0.0.1/etc/quorate
-run /usr/local/bin/quorate-backup 10.0.0.1
-run "echo '0 */6" 10.0.0.1
-quorateutl snapshot status 10.0.0.1/backups/quorate/*.db
+poll 'quoratectl --command-timeout=1h snapshot save'
+run 'quorateutl snapshot status'
 
-# restore.md. The machine of node2 has been reinstalled.
+# docs/recover/restore.md. The machine of node2 has been reinstalled.
 REVISION=$(quoratectl get shop/ -w json | grep -oP '"revision":\K[0-9]+')
 await eval "quorateutl backup list --from bucket -w json | grep -F '\"lastRevision\":$REVISION,'"
 run 'systemctl stop' "${VOTERS[@]}" 10.0.0.5

@@ -48,7 +48,7 @@ outline() {
 is_as_shown() {
     local shown=$WORK/steps/$STEP.shown lines line n is_partial=false
     [ -e "$shown" ] || return 0
-    # As backup.md says, this warning can follow a restart. Whether it does depends on the length of the election.
+    # As docs/operate/backup.md says, this warning can follow a restart. Whether it does depends on the length of the election.
     mapfile -t lines < <(outline "$WORK/printed" | sed '/^# warn the times of the writes in this span are unknown/d')
     while read -r line; do
         [ "$line" != … ] || { is_partial=true && continue; }

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC1090,SC1091 # the environments exist only while the test runs
 # shellcheck disable=SC2029 # the machines run the commands that the workstation has printed
-# production.md, deploy.md, applications.md, tls.md and certificate-authorities.md, followed by a restore.
+# The production setup, a service, applications and certificates, followed by a restore. manual.rs lists the sections.
 for n in 1 2 3 4; do boot $n; done
 
 # Start the cluster. One machine was started with the package's settings by mistake.
@@ -32,7 +32,7 @@ get() { curl --noproxy '*' --fail --silent --show-error "$@"; }
 get --cacert "$ETCDCTL_CACERT" --cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY" https://10.0.0.1:2379/health
 fails get --insecure https://10.0.0.1:2379/health
 fails get --insecure --cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY" https://10.0.0.1:2380/version
-get --output runbook http://10.0.0.1:2381/console/docs/monitoring.md
+get --output runbook http://10.0.0.1:2381/console/docs/reference/alerts.md
 grep -q etcdNoLeader runbook
 fails get --data '{"key":"AA=="}' http://10.0.0.1:2381/v3/kv/range
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# standby.md, from the promotion on.
+# docs/operate/replicas.md, from the promotion on.
 provision b1 b2 b3
 allow_standby node1 node2 node3 b1 b2 b3
 start_cluster

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# replicas.md, and standby.md up to the switch.
+# "Add a replica by hand", and docs/operate/replicas.md from "Standby sites" to the switch.
 start_cluster
 
 # Add a replica

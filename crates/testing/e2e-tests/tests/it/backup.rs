@@ -364,11 +364,10 @@ async fn the_commands_of_the_manual_work() {
     wait_uploaded(destination.path(), put(&cluster, "/app/changed", "newer").await).await;
 
     let pages = [
-        include_str!("../../../../../docs/backup.md"),
-        include_str!("../../../../../docs/restore.md"),
-        include_str!("../../../../../docs/undo.md"),
-        include_str!("../../../../../docs/backup-storage.md"),
-        include_str!("../../../../../docs/rare-recoveries.md"),
+        include_str!("../../../../../docs/operate/backup.md"),
+        include_str!("../../../../../docs/recover/restore.md"),
+        include_str!("../../../../../docs/apps/undo.md"),
+        include_str!("../../../../../docs/recover/rare.md"),
     ];
     let page = pages.concat().replace("\\\n", "");
     // `quorateutl member` needs the machines of a cluster, which `manual.rs` has.

@@ -51,7 +51,8 @@ async fn the_page_claims_only_what_it_knows() {
     tab.click("nav .long", "Overview").await;
     tab.wait_for_text("The member is healthy").await;
     cluster.members[0].kill();
-    tab.wait_for_text("docs/emergency.md#no-member-responds").await;
+    tab.wait_for_text("docs/recover/outage.md#no-member-responds")
+        .await;
     let text = tab.eval("document.body.innerText").await.unwrap().to_string();
     assert!(
         text.contains("Unknown") && !text.to_lowercase().contains("healthy"),

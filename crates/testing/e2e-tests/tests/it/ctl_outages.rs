@@ -279,7 +279,7 @@ async fn an_outage_is_diagnosed_with_a_password() {
     cluster.members[leader].kill();
     let top = prints("top --interval=100ms", "There is no leader: 1 of 3").await;
     assert!(
-        top.contains("docs/emergency.md#no-quorum") && !top.contains("member remove"),
+        top.contains("docs/recover/outage.md#no-quorum") && !top.contains("member remove"),
         "{top}"
     );
     let lost = format!("m{leader}  Does not respond: there is no connection to it.");

@@ -9,7 +9,7 @@ const BOOLEANS: &[&str] = &["1", "t", "T", "True", "TRUE", "0", "f", "F", "False
 const INTEGERS: &[&str] = &["+2", "0x2", "0X_2", "0o2", "0b10", "02", "1_0", "-0", "-1"];
 const DURATIONS: &[&str] = &["+1m", "1.5m", ".5h", "1m30s", "90.s", "60000000µs", "60000000us"];
 
-/// The differences in docs/differences.md.
+/// The differences in docs/etcd/differences.md#smaller-differences.
 const LEFT_OUT: &[&str] = &["help", "snapshot restore", "snapshot status", "--no-descriptions"];
 
 /// Returns whether a program succeeds, and its output. Words such as `ETCDCTL_HEX=1` are variables.

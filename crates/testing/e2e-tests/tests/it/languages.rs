@@ -50,7 +50,7 @@ async fn python_client_works() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_lock_module_for_python_works() {
     let python = std::env::var_os("QUORATE_PYTHON").expect("QUORATE_PYTHON names an interpreter");
-    let tutorial = programs().join("../../../../docs/tutorials/code/python");
+    let tutorial = programs().join("../../../../docs/apps/code/python");
     // The two Python clients need different versions of protobuf.
     let environment = tempfile::tempdir().unwrap();
     run(Command::new(python).args(["-m", "venv"]).arg(environment.path()));

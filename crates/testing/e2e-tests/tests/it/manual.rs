@@ -110,11 +110,13 @@ fn outline(output: &str) -> Vec<String> {
     lines
 }
 
-/// Runs the commands of a page in one shell, after `programs/manual/NAME.sh`. A rule is the beginning of a command,
+/// Runs the commands of a page in one shell, after the script with its name in `programs/manual`.
+/// A rule is the beginning of a command,
 /// and what runs in its place, with `{}` for the command itself up to an ellipsis. `…` in a rule leaves the output
 /// unchecked.
-fn follow(name: &str, programs: &[PathBuf], replacements: &[(&str, &str)], rules: &[(&str, &str)]) {
-    follow_text(name, &text(&[name]), programs, replacements, rules);
+fn follow(page: &str, programs: &[PathBuf], replacements: &[(&str, &str)], rules: &[(&str, &str)]) {
+    let (_, name) = page.split_once('/').unwrap();
+    follow_text(name, &text(&[page]), programs, replacements, rules);
 }
 
 /// Like [`follow`], for a text that is not exactly the page `name`.
@@ -190,9 +192,9 @@ fn the_examples_in_the_readme_work() {
 #[prerequisites::needs(namespaces)]
 #[test]
 fn the_quick_start_works() {
-    let watched = "cmp <(grep -A 100 -m 1 '^PUT' $REPOSITORY/docs/quick-start.md | sed '/^```/,$d') <(grep . $HOME/watched)";
+    let watched = "cmp <(grep -A 100 -m 1 '^PUT' $REPOSITORY/docs/start/quick-start.md | sed '/^```/,$d') <(grep . $HOME/watched)";
     follow(
-        "quick-start",
+        "start/quick-start",
         &[],
         &[
             ("2e2ba28507dac209", "$(cut -d ' ' -f 2 lease)"),
@@ -230,7 +232,7 @@ fn the_quick_start_works() {
 #[test]
 fn the_page_on_the_data_model_works() {
     follow(
-        "data-model",
+        "start/data-model",
         &[],
         &[],
         &[
@@ -250,7 +252,7 @@ fn the_page_on_the_data_model_works() {
 #[test]
 fn the_page_on_the_json_api_works() {
     follow(
-        "json-api",
+        "apps/json-api",
         &[],
         &[],
         &[
@@ -268,7 +270,7 @@ fn the_page_on_the_json_api_works() {
 fn the_backup_tutorial_works() {
     // A reader is slower than the process is to die.
     follow(
-        "tutorials/backup",
+        "recover/practice",
         &[],
         &[("rm -r data", "wait $server || true; rm -r data")],
         &[
@@ -286,7 +288,7 @@ fn the_page_on_migration_works() {
     let logged = "eventually grep -F \"$(sed 's/ 3[.].*//' <<<\"{}\")\" members.log";
     follow_text(
         "migration",
-        &text(&["migration", "offline-migration"]),
+        &parts("etcd/migrate", &["Clusters with etcd members"])[0],
         &["etcd", "etcdctl", "etcdutl"].map(|name| etcd_binary().with_file_name(name)),
         &[("//etcd1:", "//10.0.0.2:"), ("REVISION", "2")],
         &[
@@ -407,18 +409,18 @@ fn text(names: &[&str]) -> String {
 #[prerequisites::needs(namespaces, "openssl", "curl", "setpriv", "python3")]
 #[test]
 fn a_secure_cluster_is_set_up_renewed_and_restored_on_three_hosts() {
-    let setup = [
-        "production",
-        "deploy",
-        "applications",
-        "membership#With the production setup",
-    ];
-    let tls = parts("tls", &["Certificate errors"]);
-    let pages = text(&setup)
-        + &tls[0]
-        + &read("docs/certificate-authorities.md")
-        + &tls[1]
-        + &read("docs/protocol-reference.md");
+    let production = parts("operate/production", &["Applications"]);
+    let pages = [
+        production[0].clone(),
+        text(&["apps/service-discovery#Deploy a service with a health check"]),
+        production[1].clone(),
+        text(&[
+            "operate/members#Change the members",
+            "operate/certificates",
+            "reference/protocol",
+        ]),
+    ]
+    .concat();
     rehearse_with(
         &["common", "procedures", "hosts", "workstation", "production"],
         &pages,
@@ -434,7 +436,7 @@ fn go_zero_services_stay_listed_when_a_machine_fails() {
     let built = Command::new("go")
         .args(["build", "-modcacherw", "-buildvcs=false", "-tags=no_k8s", "-o"])
         .args([work.path().join("bin"), "./...".into()])
-        .current_dir(repository().join("docs/tutorials/code/go-zero"))
+        .current_dir(repository().join("docs/apps/code/go-zero"))
         .output()
         .unwrap();
     assert!(
@@ -443,7 +445,7 @@ fn go_zero_services_stay_listed_when_a_machine_fails() {
         String::from_utf8_lossy(&built.stderr)
     );
     let scripts = ["common", "procedures", "hosts", "workstation", "go-zero"];
-    rehearse_in(work, &scripts, &text(&["go-zero"]));
+    rehearse_in(work, &scripts, &text(&["apps/go-zero"]));
 }
 
 /// Fault: the installer destroys the operator's keys, or takes a member that waits for the others for one that has failed.
@@ -452,7 +454,7 @@ fn go_zero_services_stay_listed_when_a_machine_fails() {
 fn the_installer_respects_what_the_operator_has_added() {
     rehearse_with(
         &["common", "procedures", "hosts", "workstation", "installer"],
-        &text(&["installer"]),
+        &text(&["operate/manual-setup#The installer"]),
     );
 }
 
@@ -467,21 +469,24 @@ fn a_description_is_applied_through_mistakes_and_failures() {
 #[prerequisites::needs(namespaces, "setpriv", "jq")]
 #[test]
 fn the_procedures_work_one_after_the_other_on_three_hosts() {
-    let between = |page, first, next| parts(page, &[first, next]).swap_remove(1);
     let sections = [
         text(&[
-            "upgrades",
-            "audit",
-            "backup#Continuous backup",
-            "replicas#Add a replica",
+            "operate/upgrade",
+            "operate/audit#Enable audit logging",
+            "operate/audit#Search the log",
+            "operate/backup#Continuous backup",
+            "operate/replicas#Add a replica",
+            "operate/manual-setup#Add a member",
+            "operate/manual-setup#Remove a member",
+            "operate/members#Replace one member",
         ]),
-        between("membership", "Add a member", "Move a data directory"),
-        between("storage-engines", "Change the engine", "In containers"),
-        between("tls", "Renew a certificate", "Certificate errors"),
+        parts("operate/storage-engines", &["Change the engine", "In containers"]).swap_remove(1),
         text(&[
-            "backup#Check the backup",
-            "snapshots",
-            "restore#Restore the members",
+            "operate/certificates#Renew a certificate",
+            "operate/certificates#Revoke a certificate",
+            "operate/backup#Check the backup",
+            "operate/backup#Snapshot files",
+            "recover/restore#Restore the members",
         ]),
     ];
     rehearse_with(
@@ -493,10 +498,10 @@ fn the_procedures_work_one_after_the_other_on_three_hosts() {
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn a_lost_quorum_returns_and_a_lost_cluster_is_restored() {
-    let outages = parts("emergency", &["Continue from one member"]).swap_remove(0);
+    let outages = parts("recover/outage", &["Continue from one member"]).swap_remove(0);
     rehearse(
         "emergency-restore",
-        &(outages + &text(&["restore#Restore the members"])),
+        &(outages + &text(&["recover/restore#Restore the members"])),
     );
 }
 
@@ -504,9 +509,9 @@ fn a_lost_quorum_returns_and_a_lost_cluster_is_restored() {
 #[test]
 fn a_member_is_forced_and_replaced_and_the_force_is_undone() {
     let sections = [
-        "emergency#Continue from one member",
-        "membership#Replace one member",
-        "rare-recoveries#Go back to the previous data",
+        "recover/outage#Continue from one member",
+        "operate/members#Replace one member",
+        "recover/rare#Undo a recovery",
     ];
     rehearse("emergency-force", &text(&sections));
 }
@@ -514,46 +519,49 @@ fn a_member_is_forced_and_replaced_and_the_force_is_undone() {
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn a_split_brain_is_ended() {
-    rehearse("emergency-split-brain", &read("docs/split-brain.md"));
+    rehearse("emergency-split-brain", &read("docs/recover/split-brain.md"));
 }
 
 #[prerequisites::needs(namespaces)]
 #[test]
 fn a_full_store_accepts_writes_again() {
-    rehearse_with(&["common", "procedures", "full-store"], &text(&["full-store"]));
+    rehearse_with(
+        &["common", "procedures", "full-store"],
+        &text(&["recover/troubleshooting#Recover from a full store"]),
+    );
 }
 
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn a_continuous_backup_is_set_up_checked_and_restored() {
     let sections = [
-        "backup#Continuous backup",
-        "backup-storage#Encrypt the backup",
-        "backup#Check the backup",
-        "restore#Point-in-time recovery",
-        "undo#Restore one prefix",
-        "backup-storage#Delete old backups",
-        "rare-recoveries#Choose a timeline",
+        "operate/backup#Continuous backup",
+        "operate/backup#Encrypt the backup",
+        "operate/backup#Check the backup",
+        "recover/restore#Point-in-time recovery",
+        "apps/undo#Restore one prefix",
+        "operate/backup#Delete old backups",
+        "recover/rare#Choose a timeline",
     ];
     rehearse("backup-continuous", &text(&sections));
 }
 
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
-fn restore_on_start_and_the_script_for_snapshots_work() {
+fn restore_on_start_and_snapshot_files_work() {
     rehearse(
         "backup-others",
-        &text(&["rare-recoveries#Restore on start", "snapshots"]),
+        &text(&["recover/rare#Restore on start", "operate/backup#Snapshot files"]),
     );
 }
 
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn replicas_are_added_and_the_sites_are_switched() {
-    let switch = parts("standby", &["Promote the standby"]).swap_remove(0);
+    let switch = parts("operate/replicas", &["Standby sites", "Promote the standby"]).swap_remove(1);
     rehearse(
         "replicas-switch",
-        &(text(&["replicas#Add a replica by hand"]) + &switch),
+        &(text(&["operate/manual-setup#Add a replica by hand"]) + &switch),
     );
 }
 
@@ -562,7 +570,7 @@ fn replicas_are_added_and_the_sites_are_switched() {
 fn the_standby_is_promoted_and_the_old_site_returns() {
     rehearse(
         "replicas-promotion",
-        &parts("standby", &["Promote the standby"])[1],
+        &parts("operate/replicas", &["Promote the standby"])[1],
     );
 }
 

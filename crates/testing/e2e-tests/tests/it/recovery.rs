@@ -1,4 +1,4 @@
-//! The procedures of `docs/emergency.md` with stale flags. The simulator covers their order and combinations; these tests
+//! The procedures of `docs/recover/outage.md` with stale flags. The simulator covers their order and combinations; these tests
 //! cover the sockets, the tools and etcd.
 
 use crate::backup::{setup, wait_uploaded};

@@ -11,17 +11,17 @@ cargo build -p server -p ctl -p utl && UPDATE_GOLDENFILES=1 cargo test -p e2e-te
 
 const QUORATECTL: &str = "\
 `quoratectl` is the command-line client for a running cluster, and is compatible with `etcdctl`. This page has the same content as
-`quoratectl COMMAND --help`. For an introduction, see [Using quoratectl](quoratectl.md).
+`quoratectl COMMAND --help`. For an introduction, see [Using quoratectl](../apps/quoratectl.md).
 
 You can also set each [global flag](#global-flags) with an environment variable, such as `ETCDCTL_ENDPOINTS` for `--endpoints`.";
 
 const QUORATEUTL: &str = "\
 `quorateutl` works with snapshots, backups and the data directories of stopped members. This page has the same content as
-`quorateutl COMMAND --help`. For step-by-step procedures, see [Back up a cluster](backup.md) and [Disaster recovery](emergency.md).";
+`quorateutl COMMAND --help`. For step-by-step procedures, see [Back up a cluster](../operate/backup.md) and [Disaster recovery](../recover/outage.md).";
 
 const QUORATE: &str = "\
-Without a command, `quorate` runs a cluster member and takes the flags in the [settings reference](settings-reference.md). It also
-has the commands below, although a [minimal build](from-source.md#a-minimal-server) leaves out `dev` and the [proxies](proxies.md).";
+Without a command, `quorate` runs a cluster member and takes the flags in the [settings reference](settings.md). It also
+has the commands below, although a [minimal build](../start/install.md#a-minimal-server) leaves out `dev` and the [proxies](../operate/proxies.md).";
 
 const UNLISTED: &str = "\
 The help doesn't list these commands, because they are rarely needed or overlap with others. They are still supported.";
@@ -257,7 +257,7 @@ impl Page {
 
     fn check(&self, program: &str) {
         let path = format!(
-            "{}/../../../docs/{program}-reference.md",
+            "{}/../../../docs/reference/{program}.md",
             env!("CARGO_MANIFEST_DIR")
         );
         golden::check(path, &(self.blocks.join("\n\n") + "\n"));

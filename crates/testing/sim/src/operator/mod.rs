@@ -1,6 +1,6 @@
 //! An operator, who wipes, copies, rolls back, forces and restores in any order, and keeps stale flags.
 //!
-//! Each run ends with the procedure of `docs/emergency.md`, after which the cluster must serve again.
+//! Each run ends with the procedure of `docs/recover/outage.md`, after which the cluster must serve again.
 
 mod actions;
 mod backups;

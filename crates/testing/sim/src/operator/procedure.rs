@@ -112,7 +112,7 @@ impl Operator<'_> {
             })
     }
 
-    /// Follows `docs/emergency.md`.
+    /// Follows `docs/recover/outage.md`.
     pub(super) fn recover(&mut self) -> Result<(), Violation> {
         self.sim
             .record("the operator repairs the network, and starts all machines");

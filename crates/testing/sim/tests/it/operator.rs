@@ -36,7 +36,7 @@ full_tests! {
     promotion_survives_each_crash => crash_throughout("lose the first site", 10),
 }
 
-/// As `docs/emergency.md` says, both sides take writes. A force of one member must end that, and keep all earlier writes.
+/// As `docs/recover/outage.md` says, both sides take writes. A force of one member must end that, and keep all earlier writes.
 #[test]
 #[cfg_attr(not(feature = "bugs"), ignore = "needs the feature bugs")]
 fn a_clone_and_its_original_can_fork_their_cluster() {

@@ -1,4 +1,4 @@
-//! The flaws that Quorate accepts and etcd rejects, because a release accepted them (docs/protocol-reference.md).
+//! The flaws that Quorate accepts and etcd rejects, because a release accepted them (docs/reference/protocol.md).
 
 use super::encode::{Template, sequence, value};
 

@@ -7,7 +7,7 @@ const OLD: Expect = WorksIn(&[5, 6]);
 const NEW: Expect = WorksIn(&[6, 7, 8]);
 const NEWEST: Expect = WorksIn(&[7, 8]);
 
-// The allowed differences. docs/compatibility.md lists the refusals.
+// The allowed differences. docs/etcd/differences.md lists the refusals.
 const CLEAR: Expect = Lenient("the spelling has one clear meaning");
 const NO_EFFECT: Expect = Lenient("the wrong value has no effect");
 const SECURITY: Expect = Refused(ALL, "etcd would run without this security setting");

@@ -28,7 +28,7 @@ fn wire_bytes_have_the_same_effect_as_in_etcd() {
 #[test]
 fn wire_differences_are_documented() {
     let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs");
-    let page = ["compatibility.md", "differences.md", "protocol-reference.md"]
+    let page = ["etcd/differences.md", "reference/protocol.md"]
         .map(|name| std::fs::read_to_string(format!("{docs}/{name}")).unwrap())
         .concat()
         .replace("\n  ", " ")

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Address of the runbook, without the anchor.
-const RUNBOOK: &str = "http://localhost:2379/console/docs/monitoring.md#";
+const RUNBOOK: &str = "http://localhost:2379/console/docs/reference/alerts.md#";
 
 fn read(path: &str) -> String {
     crate::read(Path::new(path)).expect("the file exists")
@@ -14,7 +14,7 @@ fn read(path: &str) -> String {
 #[test]
 fn every_alert_links_to_its_runbook() {
     let rules = read("config/prometheus/alerts.yml");
-    let page = read("docs/monitoring.md");
+    let page = read("docs/reference/alerts.md");
     let (_, runbook) = page
         .split_once("## When an alert fires")
         .expect("the page has a runbook");

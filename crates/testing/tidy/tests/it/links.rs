@@ -3,11 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
+/// Paths that unit tests use as input.
+const INVENTED: [&str; 3] = [
+    "docs/a.md",
+    "docs/recover/other.md",
+    "docs/reference/alerts.md#slowdisk",
+];
+
 /// Links and anchors of a page.
 struct Page {
     /// Targets of its links, with their line numbers.
     links: Vec<(usize, String)>,
-    /// Anchors of its headings, including the old ones of renamed headings.
+    /// Anchors of its headings.
     anchors: BTreeSet<String>,
 }
 
@@ -48,24 +55,28 @@ fn the_summary_lists_every_page() {
     );
 }
 
-/// Fault: the address of a page that was renamed or merged leads nowhere, or hides a new page with the same name.
+/// Fault: a message, an alert, a script or a comment names a page or a section that the manual doesn't have.
 #[test]
-fn redirects_lead_to_existing_sections() {
+fn references_to_the_manual_are_valid() {
     let pages = pages();
-    let book = crate::read(Path::new("docs/book.toml")).expect("the file exists");
-    let (_, table) = book
-        .split_once("[output.html.redirect]\n")
-        .expect("the book has redirects");
-    let source = |quoted: &str| {
-        let address = quoted.trim_matches('"').trim_start_matches('/');
-        address.replace("index.html", "README.md").replace(".html", ".md")
-    };
-    for line in table.lines() {
-        let (old, new) = line.split_once(" = ").expect(line);
-        let old = Path::new("docs").join(source(old));
-        assert!(!pages.contains_key(&old), "{line}: the page exists");
-        assert_eq!(check(&old, &source(new), &pages), Ok(()), "{line}");
+    let is_in_path = |letter: char| letter.is_ascii_alphanumeric() || "/.#-_".contains(letter);
+    let (mut wrong, mut checked) = (Vec::new(), 0);
+    for file in crate::files() {
+        let text = crate::read(&file).unwrap_or_default();
+        for (at, _) in text.match_indices("docs/") {
+            let path = text[at..].split(|letter| !is_in_path(letter)).next().unwrap();
+            let path = path.trim_end_matches('.');
+            if !path.contains(".md") || INVENTED.iter().any(|name| path.starts_with(name)) {
+                continue;
+            }
+            checked += 1;
+            if let Err(fault) = check(Path::new("README.md"), path, &pages) {
+                wrong.push(format!("{}: {path} {fault}", file.display()));
+            }
+        }
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(checked > 100, "only {checked} references were found");
 }
 
 fn check(file: &Path, link: &str, pages: &BTreeMap<PathBuf, Page>) -> Result<(), &'static str> {
@@ -128,10 +139,6 @@ fn parse(text: &str) -> Page {
             let title = line.trim_start_matches('#');
             if title.len() < line.len() && title.starts_with(' ') {
                 page.add_heading(title.trim());
-            }
-            if let Some(rest) = line.strip_prefix("<a id=\"") {
-                page.anchors
-                    .extend(rest.strip_suffix("\"></a>").map(str::to_owned));
             }
             let prose: String = line.split('`').step_by(2).collect();
             let links = prose

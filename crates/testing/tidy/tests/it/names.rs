@@ -46,7 +46,7 @@ fn the_architecture_names_existing_functions() {
 }
 
 fn is_page(file: &Path) -> bool {
-    file.extension().is_some_and(|extension| extension == "md") && !file.starts_with("docs/tutorials")
+    file.extension().is_some_and(|extension| extension == "md")
 }
 
 /// Returns whether a code span is the path of a Rust file.

@@ -7,10 +7,7 @@ use std::path::Path;
 fn tutorials_link_to_all_their_programs() {
     let (mut programs, mut pages) = (Vec::new(), String::new());
     for file in crate::files() {
-        if file.parent() == Some(Path::new("docs")) && file.extension().is_some_and(|it| it == "md") {
-            pages.extend(crate::read(&file).map(|page| page.replace("](tutorials/", "](")));
-        }
-        let Ok(name) = file.strip_prefix("docs/tutorials") else {
+        let Ok(name) = file.strip_prefix("docs/apps") else {
             continue;
         };
         match name.extension().and_then(|extension| extension.to_str()) {

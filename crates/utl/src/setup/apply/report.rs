@@ -145,7 +145,9 @@ impl Session<'_> {
             .flat_map(|member| [&member.installed_version, &member.running_version]);
         let mut notes = self.notes();
         if BTreeSet::from_iter(versions.flatten()).len() > 1 {
-            notes.push("The versions differ. To finish the upgrade, follow upgrades.md.".to_owned());
+            notes.push(
+                "The versions differ. To finish the upgrade, follow docs/operate/upgrade.md.".to_owned(),
+            );
         }
         Ok(Status {
             members,
@@ -370,7 +372,7 @@ impl Session<'_> {
                 "the cluster is not created before the machines of all voters are ready.".to_owned()
             }
             Problem::NoQuorum if self.survey.is_split => {
-                "the members belong to different clusters, so none is changed. Follow split-brain.md."
+                "the members belong to different clusters, so none is changed. Follow docs/recover/split-brain.md."
                     .to_owned()
             }
             Problem::NoQuorum if self.survey.members.is_some() => format!(
@@ -379,7 +381,7 @@ impl Session<'_> {
             ),
             Problem::NoQuorum => format!(
                 "no voter answers with a quorum{}. Start the members that are down with `systemctl start --no-block quorate`, or \
-                 follow emergency.md, or restore.md if all data is lost. Only if the cluster has never run, allow its creation again with: {}",
+                 follow docs/recover/outage.md, or docs/recover/restore.md if all data is lost. Only if the cluster has never run, allow its creation again with: {}",
                 error_of(&state.members[0].name),
                 installer::allow_command(self.folder)
             ),

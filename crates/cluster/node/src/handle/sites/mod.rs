@@ -1,4 +1,4 @@
-//! Replicas, which are learners that serve the whole API, and a standby site of them. See docs/replicas.md and docs/standby.md.
+//! Replicas, which are learners that serve the whole API, and a standby site of them. See docs/operate/replicas.md.
 
 pub(crate) mod lag;
 mod promotion;

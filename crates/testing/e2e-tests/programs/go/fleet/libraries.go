@@ -18,7 +18,7 @@ var (
 	libraryList  = flag.String("libraries", "", "run the scenarios with these instead of the phases: any of go,jetcd,node,pyetcd")
 	scenarioList = flag.String("scenarios", "kill-leader,kill-follower,restart,freeze,freeze-leader,partition,outage", "with -libraries: the failures")
 	routeList    = flag.String("routes", "direct,haproxy", "with -libraries: how the clients reach the members; grpc-proxy needs quorate")
-	tuned        = flag.Bool("tuned", false, "with -libraries: use the client settings from docs/client-settings.md")
+	tuned        = flag.Bool("tuned", false, "with -libraries: use the client settings from docs/apps/clients.md")
 )
 
 // runLibraries runs every scenario on every route, and returns whether those that must be lossless were.

@@ -324,6 +324,6 @@ async fn the_manual_is_readable_on_a_phone() {
     tab.set_screen(390, false).await;
     tab.open(&format!("{}/console/docs", cluster.members[0].endpoint()))
         .await;
-    tab.wait_for("document.querySelector('a[href=\"monitoring.md\"]')?.click(), document.querySelector('thead')?.offsetHeight > 20").await;
+    tab.wait_for("document.querySelector('a[href=\"reference/alerts.md\"]')?.click(), document.querySelector('thead')?.offsetHeight > 20").await;
     tab.wait_for("document.documentElement.scrollWidth <= 390").await;
 }
