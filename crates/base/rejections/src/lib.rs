@@ -2,6 +2,9 @@
 //!
 //! Anyone can cause a rejection, so the log and the tables name only a few clients. A flood gives way to other clients and
 //! never affects another [`Kind`]. Whatever is left out is counted. All items are internal to the server.
+//!
+//! The same rejection is logged once every five minutes, and every existing user appears in the log. Unusual names and keys
+//! are percent-encoded, as in `'Jane%20Doe'`.
 
 #![doc(hidden)]
 

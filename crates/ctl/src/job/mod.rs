@@ -10,6 +10,10 @@
 //! that start their own, as `timeout` and daemons do. If either of the two processes is killed, the other kills the job.
 //!
 //! Only Linux lets a process adopt orphans. Elsewhere, a job is only its command.
+//!
+//! After SIGTERM or SIGINT, the command can take as long as it needs, and its other processes get SIGTERM once it has
+//! exited. Other signals only go to the command. Processes that a command leaves behind get SIGTERM after one second, and
+//! SIGKILL ten seconds later. When systemd stops the unit, each process gets SIGTERM once, whatever the `KillMode`.
 
 mod messages;
 mod processes;

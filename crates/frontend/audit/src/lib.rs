@@ -3,6 +3,8 @@
 //! `policy` decides which requests are recorded, and `parameters` how they are described. Both are pure. `call` follows a
 //! request from its arrival to its end, on either of the two paths that requests can take. `log` passes records to one
 //! thread, which writes them. It never waits: records that do not fit into its queue are dropped and counted.
+//!
+//! The queue holds up to 10,000 records or 16 MB. A file that can't be written is tried again every second.
 
 mod bugs;
 mod call;

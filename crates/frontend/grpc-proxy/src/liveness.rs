@@ -2,6 +2,10 @@
 //!
 //! The failover also leaves a member that only lacks a leader. That is no reason to give up a call that cannot be
 //! repeated: such a member still sends its snapshot, and decides about its writes itself.
+//!
+//! When a member hangs, keep-alives, reads and watches move to another one after about two seconds. Writes, lock requests
+//! and other streams that it has already received fail after about six. A watch that requires a leader is canceled after
+//! five seconds without one.
 
 use crate::call::messages;
 use api::methods::Rpc;

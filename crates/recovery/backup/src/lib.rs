@@ -49,6 +49,11 @@
 //!
 //! An import of etcd's data directory keeps the members. It takes its position in the log from `consistent_index`, `term`
 //! and `confState`, and opens the log as it is.
+//!
+//! Every member compares the destination with its own Raft log at least once a minute, and reports what it can restore in
+//! `quorate_backup_restorable_timestamp_seconds`. With three members and the default interval, another member takes over
+//! the uploads within 8 seconds. On storage without conditional writes, one write can get two timestamps. If only the most
+//! recent upload is missing, a restore can't tell whether it was lost or never finished, so it only warns.
 
 mod error;
 mod pages;

@@ -2,6 +2,10 @@
 //!
 //! The claims are etcd's: `username`, `revision`, `exp`. The signature algorithm is the configured one, never the one
 //! named in the token.
+//!
+//! Each of our tokens is also tied to its user's password hash by a digest, which is no help in guessing the password,
+//! because the salt stays secret. Tokens from other issuers lack the digest, and are judged by their auth revision alone,
+//! which a restore lowers.
 
 use crate::{AccountBug, AuthSnapshot, Error, Identity, keys};
 use base64::Engine;

@@ -1,4 +1,8 @@
 //! Remembers passwords that bcrypt has verified, so that the next login does not pay for it again.
+//!
+//! An entry is an HMAC-SHA-256 of the user's name, the stored hash and the password, so it stops matching as soon as the
+//! user is deleted or the password changes. Every process generates its own random key, and neither the key nor the entries
+//! leave its memory.
 
 use parking_lot::Mutex;
 use ring::hmac;

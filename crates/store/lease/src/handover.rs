@@ -6,6 +6,9 @@
 //! hold for a lease that the successor has renewed, or that was granted again under the same id.
 //!
 //! The log has no entry for a handover, and losing one only lets leases live longer.
+//!
+//! After a handover, a lease has at least one election timeout left. While a member runs etcd, a crash of the leader also
+//! restarts long leases.
 
 use crate::Lessor;
 use crate::timers::{NEVER, Nanos, later, nanos};

@@ -6,6 +6,10 @@
 //!
 //! Only the live keys count against the quota, and the history may exceed it for a while: a recent deletion gets extra space,
 //! and a burst of writes can be faster than the compaction. Beyond that extra space, the writes wait (`space/purge.rs`).
+//!
+//! The extra space is half the quota or 512 MiB, whichever is more, but the store at most triples. A deletion keeps it for
+//! ten minutes. It becomes final earlier if further writes use up that space too, or if the names of the deleted keys, plus
+//! about 64 bytes each, take more than a quarter of the quota. The disks of replicas don't count.
 
 use super::{CompactionBug, available_below};
 use crate::Handle;

@@ -1,4 +1,8 @@
 //! `lock`
+//!
+//! The lock is lost if its key is deleted, its lease is revoked, or no renewal is confirmed for a full TTL. The job then
+//! gets SIGTERM, and SIGKILL after a tenth of the TTL, or two seconds at most. `ETCD_LOCK_REV` is a revision at which the
+//! lock was held, as with etcdctl.
 
 use super::lock_loss::Loss;
 use super::turn::{self, hold, wait_for_turn};

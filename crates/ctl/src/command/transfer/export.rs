@@ -1,4 +1,7 @@
 //! `export`
+//!
+//! Binary keys and values are base64-encoded and marked with `!!binary`, which in JSON goes at the start of the string. A
+//! new file is readable only by its owner, and one that replaces a file keeps that file's owner and permissions.
 
 use super::session::{self, Session, failure, history_failure, keys};
 use crate::context::Context;

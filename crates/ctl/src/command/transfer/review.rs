@@ -1,4 +1,8 @@
 //! The steps of a rollback or an import: preview, confirmation, writes, and the command that undoes them.
+//!
+//! A dry run never raises an alarm. etcd can only check write permissions in its log, so on etcd, a dry run by a user other
+//! than `root` adds a few log entries that have no effect. etcd 3.5 doesn't report its quota, so the warning about the
+//! quota is skipped there.
 
 use super::saved;
 use super::session::{Session, failure, keys};

@@ -1,4 +1,8 @@
 //! `rollback`
+//!
+//! The history can be compacted while the user is deciding, so `--to-revision` and `--to-time` save the old keys in
+//! `TMPDIR` after a dry run, a declined prompt or a failed write. A large undo saves them before it begins, because in a
+//! full store its own writes can push them out of the history, and deletes the file when it has finished.
 
 use super::review::{Review, ReviewFlags};
 use super::session::{self, OTHER_SOURCES, Session, failure, history_failure};

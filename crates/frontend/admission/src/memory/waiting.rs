@@ -3,6 +3,9 @@
 //! The size of a range is known only once it has been read. If all large reads kept their part while they waited for
 //! more, none would finish. So a read that runs out of memory gives all of it back, and is repeated when it has its turn.
 //! Only that one read waits with memory in hand.
+//!
+//! Reads are queued until memory is available. They fail if none is freed for 30 seconds, or if the queue is full. It holds
+//! about 1,000 reads, and more with a budget above 64 MiB.
 
 use super::account::Claim;
 use super::charge::Charge;

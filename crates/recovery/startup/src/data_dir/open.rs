@@ -1,4 +1,8 @@
 //! Finds out what a data directory contains, without changing it.
+//!
+//! Directories from before the placeholder existed may have been used by etcd after the import. If etcd hasn't run since,
+//! the placeholder is added. If etcd ran last, its database is imported again. If both have accepted different writes, the
+//! member refuses to start, and explains how to keep either copy.
 
 use crate::data_dir::import::{self, Database, Import};
 use crate::data_dir::log::Log;

@@ -5,6 +5,9 @@
 //!
 //! A forced recovery or a promotion can be proven from its lineage. A restore can't, because the same files could be a
 //! disaster recovery or a mistake next to a healthy cluster. Only the timing tells them apart (`absences`).
+//!
+//! A side that has served for 30 seconds since the other was restored does not stop for it. Neither does an empty
+//! one-member cluster that is older than that, at an address where a working cluster still expects an initial member.
 
 use super::absences::{Finding, SERVICE_MAX_MS};
 use super::profile::{Origin, Profile, overlap};

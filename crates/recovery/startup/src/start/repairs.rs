@@ -1,4 +1,9 @@
 //! Begins a repair after a failure, and completes it with the store of another member.
+//!
+//! A member first waits until the others can commit without it, and transfers leadership if it has it. Its own files stay
+//! untouched until the downloaded store has been verified. The corrupt files are then renamed to `damaged.*`, and those of
+//! earlier repairs are deleted. After a crash, the repair resumes at the next start. A store needs one healthy member to
+//! repair it, whereas the log needs the others to have a quorum.
 
 use super::directory;
 use crate::data_dir::{Identity, StoreOpener};

@@ -1,4 +1,7 @@
 //! Keeps the number of simple tokens bounded, at the expense of whoever causes their growth.
+//!
+//! A member keeps up to 100,000 tokens, not counting those with an open stream. Beyond that, it evicts tokens of the users
+//! that have the most, starting with those that were only used right after their login.
 
 use super::{Table, Token, UNSET};
 use seeded_bugs::seeded_bug;

@@ -8,6 +8,13 @@
 //! * The time since the save counts against each token, by the time of day.
 //!
 //! The file is a [`FileMessage`], followed by its SHA-256.
+//!
+//! A crash can forget up to a sixteenth of `auth-token-ttl` of a token's use. A clock that falls behind during the downtime
+//! extends the life of the tokens, by at most one TTL. If all other members run etcd, a member that catches up can't learn
+//! which tokens are still valid, so the TTL of a token that was issued in its absence starts over.
+//!
+//! A stream that is open on any member, even a partitioned or frozen one, counts as use. The continuous backup keeps only a
+//! 32-bit checksum of each token. That leaves 58 random bits, and each guess needs a request to a member.
 
 use super::millis;
 use super::sharing::{TokenSharing, merge};

@@ -7,6 +7,9 @@
 //! The floor rises whenever history is removed without a record, or replaced by another history. A high floor can only
 //! cancel more watches. After a recovery that reuses revisions, nothing distinguishes a client of the lost history from one
 //! of the new, so the floor is set a billion revisions ahead.
+//!
+//! A member remembers the names of about 8,000 deleted keys, and then merges neighbors into [spans](super::spans). To
+//! resume watches, it reads the keys in their range, once for all that resume together.
 
 use crate::format::meta::{CompactionProgress, StoreMeta};
 use crate::{HistoryGapBug, Result};

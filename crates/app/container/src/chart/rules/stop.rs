@@ -2,6 +2,9 @@
 //!
 //! Readiness cannot express that. Two new pods are ready as soon as both reach the leader, although a DNS cache may still hide
 //! them from each other. And a StatefulSet begins a rollout with its last pod, even if another one is down.
+//!
+//! A pod doesn't wait if the quorum is already lost, if all pods are being deleted, or if there are fewer than three
+//! voters.
 
 use super::ChartBug;
 use super::release::{Member, Release};

@@ -9,6 +9,10 @@
 //!
 //! Writes that arrive while a member is still counting its keys after startup can also exceed a quota. History has its own
 //! limit, since a user could otherwise not free space by deleting keys.
+//!
+//! While the store is less than 80% full, the history under a single quota may use half of the store. Beyond that, it is
+//! limited to the size of the quota, or less if the quotas add up to nearly the whole store. There is no such limit with
+//! `compact-when-full`, or without a quota for the store.
 
 mod idle;
 mod limits;

@@ -1,4 +1,8 @@
 //! Automatic compaction. Every member keeps the ages of its revisions, and the leader compacts by them.
+//!
+//! The leader compacts once an hour, or once per retention period if that is shorter. Each member remembers the age of its
+//! history across restarts, and counts only the time for which it was running, so a wrong clock can't make it compact
+//! early.
 
 mod ages;
 mod file;

@@ -1,4 +1,12 @@
 //! `register`
+//!
+//! Without a check, the key is written before the command starts, and the command doesn't start if that fails. The key
+//! comes back if somebody deletes it. If two instances register the same key, the later one gets it, and the earlier one
+//! takes it back when it is free.
+//!
+//! A signal that stops the command is passed on a second after the key has been deleted, or after `--command-timeout` if
+//! the cluster doesn't respond. In a terminal, Ctrl-C reaches both processes at once, so the server stops while it is still
+//! listed.
 
 mod check;
 mod listing;
