@@ -1,7 +1,6 @@
 //! Connects the crate `startup` with sockets, discovery, the backup and the service manager.
 
 use crate::cluster::peer_urls::Resolved;
-use crate::cluster::replacement::ask_leader;
 use crate::cluster::{discover, mixed_cluster, replica};
 use crate::data::continuous_backup;
 use crate::process::notify::{PeriodicNotification, ServiceManager};
@@ -108,7 +107,7 @@ fn text(error: anyhow::Error) -> String {
     format!("{error:#}")
 }
 
-#[peer::async_trait(?Send)]
+#[async_trait::async_trait(?Send)]
 impl Environment for Process<'_> {
     fn open_store(&self) -> StoreOpener {
         self.open_store.clone()
@@ -187,7 +186,7 @@ impl Environment for Process<'_> {
             peer_urls: texts(&self.config.advertise_peer),
             nonce,
         };
-        let (member, leader) = ask_leader(&*self.connector, None, urls, &request).await?;
+        let (member, leader) = peer::ask_leader(&*self.connector, None, urls, &request).await?;
         Ok((member, leader.to_owned()))
     }
 

@@ -1,7 +1,6 @@
 //! The parts of a running member: the node, its peers, the client gateway and the backup.
 
-use crate::cluster::peer_bridge::{PeerClient, PeerRequestHandler, StatusBridge};
-use crate::cluster::replacement::JoinHandler;
+use crate::cluster::status_bridge::StatusBridge;
 use crate::cluster::{inherited_quota, mixed_cluster, outdated, peer_access};
 use crate::data::continuous_backup::{ContinuousBackup, RunningBackup};
 use crate::data::etcd_database::Converter;
@@ -20,10 +19,10 @@ use crate::traces::TraceExport;
 use anyhow::Context;
 use config::Config;
 use config::address::texts;
-use config::command_line::ETCD_VERSION;
+use config::command_line::{ETCD_VERSION, VERSION};
 use futures::FutureExt;
 use node::{Bootstrap, Handle, StoreOpener, WeakHandle};
-use peer::{Authenticator, Connector, Identity};
+use peer::{Authenticator, Connector, Identity, JoinHandler, LocalMember, NodeInbox};
 use prometheus::Registry;
 use rafthttp::{MixedOptions, Peers};
 use startup::{Cause, Fault, Started, Supervisor};
@@ -91,6 +90,7 @@ impl Prepared {
                 version: ETCD_VERSION.to_owned(),
                 peer_urls: texts(&config.advertise_peer),
             },
+            is_replica: config.node.is_replica,
             connector,
             authenticator: Some(authenticator),
             snapshot_dir: config.data_dir.join("member/received"),
@@ -166,13 +166,7 @@ impl Running {
             log_disk: Some(Arc::new(log_disk::space(config))),
             tokens: prepared.tokens.clone(),
             open_store: prepared.open_store.clone(),
-            peers: Arc::new(PeerClient {
-                peers: peers.clone(),
-                local_member: started.identity.member,
-                connector: connector.clone(),
-                authenticator: authenticator.clone(),
-                replica_runtime: config.node.is_replica.then(tokio::runtime::Handle::current),
-            }),
+            peers: Arc::new(peers.clone()),
             transport: Arc::new(peers.clone()),
             environment: Arc::new(node::SystemEnvironment),
             archive: prepared.backup.as_ref().map(ContinuousBackup::log_archive),
@@ -188,7 +182,7 @@ impl Running {
         }
         node.supervise(&started.supervisor);
         let _ = weak_node.set(node.weak());
-        peers.attach(Arc::new(node.raft().clone()));
+        peers.attach(Arc::new(NodeInbox::new(&node)));
         let mut followers = JoinSet::new();
         followers.spawn(crate::cluster::key_limit::follow(node.weak(), peers.clone()));
         followers.spawn(inherited_quota::follow(config.clone(), node.clone()));
@@ -199,18 +193,20 @@ impl Running {
                 config.node.raft.leader_priority,
             ));
         }
-        let status = StatusBridge::new(peers.clone());
-        let handler = Arc::new(PeerRequestHandler {
+        let status = Arc::new(StatusBridge {
+            peers: peers.clone(),
+            reports: Arc::default(),
+        });
+        let token = config.initial_cluster_token.clone();
+        let start_joins = |policy| JoinHandler::start(&node, policy, token, connector.clone(), authenticator);
+        let local = Arc::new(LocalMember {
             node: node.weak(),
-            status: Arc::clone(&status),
-            joins: JoinHandler::start(config, &node, connector.clone(), authenticator),
+            release: Box::new(|| VERSION),
+            joins: config.replacement.map(start_joins),
+            reports: Arc::clone(&status.reports),
         });
         let (server, (stop, stopped)) = (peers.clone(), oneshot::channel());
-        let serving = async move {
-            server
-                .serve(incoming, handler, async { drop(stopped.await) })
-                .await
-        };
+        let serving = async move { server.serve(incoming, local, async { drop(stopped.await) }).await };
         node.start_verification();
         Ok(Running {
             peer_server: (stop, tokio::spawn(serving)),

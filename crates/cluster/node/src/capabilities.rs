@@ -148,7 +148,7 @@ mod tests {
             }
         }
 
-        fn keep_alive(&self, _: MemberId, _: LeaseId) -> BoxFuture<Result<i64>> {
+        fn renew_leases(&self, _: MemberId, _: &[LeaseId]) -> BoxFuture<Result<Vec<i64>>> {
             unreachable!()
         }
 

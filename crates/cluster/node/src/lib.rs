@@ -109,6 +109,7 @@ pub use lifecycle::lost_writes::RecoveryBug;
 pub use lifecycle::single_threaded::SingleThreadedNode;
 pub use options::environment::{Environment, SystemEnvironment};
 pub use options::log_archive::{AppliedEntry, LogArchive};
+pub use options::no_peers::NoPeers;
 pub use options::peers::{BoxFuture, Peers};
 pub use options::resources::{Bootstrap, Resources};
 pub use options::{AutoCompaction, Options, SpaceOptions};

@@ -35,3 +35,13 @@ pub enum Error {
         reason: String,
     },
 }
+
+/// Keeps a failed connection apart from a rejection: the node repeats a forwarded request only after the former.
+impl From<Error> for node::Error {
+    fn from(error: Error) -> node::Error {
+        match error {
+            Error::Rejected(rejection) => rejection.into(),
+            error => node::Error::Fault(error.to_string()),
+        }
+    }
+}

@@ -4,7 +4,7 @@
 //! are directories of files. Connections come from a [`Connector`] and from an accept loop, both of which may add TLS.
 //!
 //! [`Peers`] sends to the other members, and [`Peers::serve`] handles their connections. Received messages go to an
-//! [`Inbox`], and forwarded requests of clients go to [`Requests`].
+//! [`Inbox`], and forwarded requests of clients go to the node of the [`LocalMember`].
 //!
 //! # The protocol
 //!
@@ -41,7 +41,7 @@
 //! | `GET /quorate/raft`, with `Upgrade: quorate-raft/1` | Raft messages without HTTP/2 (`connection/direct`). A sender can open several such streams | messages use the `Raft` gRPC method |
 //! | `GET`, `POST /quorate/key` | the member's public key | the port is open to anyone |
 //! | `GET /quorate/capabilities` | the names of the member's capabilities (`node/src/capabilities.rs`), as a JSON array | they are inferred from its store format |
-//! | `GET /quorate/store-format` | the newest store format that the member accepts in a snapshot | it gets format 2, or an export in etcd's format if it is running etcd |
+//! | `GET /quorate/store-format` | the newest store format that the member accepts in a snapshot. Only 0.6 asks | 0.6 sends it format 2 |
 //! | `GET /quorate/history-quota` | its quota if it has `compact-when-full`, or else `null` | it doesn't count toward the majority that discards history |
 //! | `GET /quorate/store-engine` | name and key limit of its storage engine | it gets the files of the sender's engine |
 //! | `GET`, `POST /quorate/founding` | exchange of the two members' founding IDs and lineages | Quorate can't tell whether it has diverged |
@@ -64,11 +64,13 @@ mod error;
 mod handlers;
 mod http;
 mod identity;
+mod local_member;
 mod metrics;
 mod net;
 mod peers;
 mod proof;
 mod release;
+mod replacement;
 mod server;
 mod shared;
 mod snapshot;
@@ -77,27 +79,19 @@ pub use connection::direct::socket::accepted_socket;
 pub use connection::outbox::Outbox;
 pub use error::Error;
 pub use handlers::etcd::{EtcdProtocol, HttpBody};
-pub use handlers::inbox::Inbox;
-pub use handlers::requests::{JoinRequest, JoinResponse, Requests, StoreEngine, StoreRequest, Versions};
-#[doc(hidden)]
-pub use http::additions::LearnerAddition;
-pub use http::foundings::{Founding, founding_of};
-pub use http::join::{
-    HeardClusters, clusters_heard_by, nonce_of, request_join, serve_during_startup, serve_nonce,
-};
+pub use handlers::inbox::{Inbox, NodeInbox};
+pub use http::foundings::Founding;
+pub use http::join::{nonce_of, request_join, serve_during_startup};
 pub use http::keys::serve_key;
+pub use http::messages::{JoinRequest, JoinResponse, StoreEngine, StoreRequest, Versions};
 pub use http::probe::Prober;
 pub use http::{ClusterMembers, members_from_json, members_of, members_to_json, version_of};
 pub use identity::Identity;
+pub use local_member::{LocalMember, Reports};
 pub use net::{BoxIo, Connector, IncomingConnection, Io, Plain, accept_tcp, connect_tcp, unix_path};
 pub use peers::{Options, Peers};
 pub use proof::{Authenticator, Demand, ProofBug, Roster, Successors};
 pub use release::Outdated;
+pub use replacement::{JoinHandler, ask_leader};
 pub use server::connection_handle::ConnectionHandle;
 pub use snapshot::fetch::{FetchError, fetch_store};
-
-/// Re-exported for implementations of [`Requests`].
-pub use raft_engine::Checkpoint;
-
-/// Re-exported for implementations of [`Requests`].
-pub use tonic::async_trait;

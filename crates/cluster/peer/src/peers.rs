@@ -8,7 +8,8 @@ use crate::shared::Shared;
 use crate::snapshot::receive::Receiver;
 use crate::snapshot::send::send;
 use crate::{
-    Authenticator, Connector, EtcdProtocol, Founding, Identity, Inbox, IncomingConnection, Outdated, Requests,
+    Authenticator, Connector, EtcdProtocol, Founding, Identity, Inbox, IncomingConnection, LocalMember,
+    Outdated,
 };
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -32,6 +33,8 @@ const SENDING_MAX: usize = 2;
 pub struct Options {
     /// This member.
     pub identity: Identity,
+    /// Whether it is a replica, which takes its voters' word for the addition of a learner.
+    pub is_replica: bool,
     /// Opens connections to peers.
     pub connector: Arc<dyn Connector>,
     /// Proves this member, and checks the others. Without one, the port is open to anyone.
@@ -71,6 +74,7 @@ impl Peers {
         let shared = Shared {
             metrics,
             identity: options.identity,
+            is_replica: options.is_replica,
             connector: options.connector,
             authenticator: options.authenticator,
             connect_timeout: options.connect_timeout,
@@ -155,6 +159,14 @@ impl Peers {
         }
     }
 
+    /// Returns the members that cannot prove who they are, if that keeps the port open.
+    pub fn members_without_proof(&self) -> Vec<MemberId> {
+        let authenticator = self.shared.authenticator.as_ref();
+        authenticator
+            .map(|it| it.members_without_key())
+            .unwrap_or_default()
+    }
+
     /// Returns the known members, sorted by ID.
     pub fn members(&self) -> Vec<MemberId> {
         let mut members: Vec<_> = self.shared.peers.read().values().map(|peer| peer.id).collect();
@@ -200,12 +212,12 @@ impl Peers {
     pub async fn serve(
         &self,
         incoming: BoxStream<'static, io::Result<IncomingConnection>>,
-        requests: Arc<dyn Requests>,
+        local: Arc<LocalMember>,
         stop: impl Future<Output = ()> + Send + 'static,
     ) {
         let mut stopped = self.shared.stopped.subscribe();
         let shared = self.shared.clone();
-        let serving = listener::run(incoming, Service { shared, requests });
+        let serving = listener::run(incoming, Service { shared, local });
         tokio::select! {
             () = serving => {}
             () = stop => {}

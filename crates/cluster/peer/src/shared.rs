@@ -22,6 +22,7 @@ pub(crate) struct Shared {
     pub(crate) identity: Identity,
     pub(crate) connector: Arc<dyn Connector>,
     pub(crate) authenticator: Option<Arc<Authenticator>>,
+    pub(crate) is_replica: bool,
     pub(crate) connect_timeout: Duration,
     pub(crate) snapshot_rate: u64,
     pub(crate) runtime: Handle,
@@ -53,6 +54,10 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn peer(&self, id: MemberId) -> Option<Arc<PeerConnection>> {
         self.peers.read().get(&id.0).cloned()
+    }
+
+    pub(crate) fn is_removed(&self, id: MemberId) -> bool {
+        self.inbox.get().is_some_and(|inbox| inbox.is_removed(id))
     }
 
     pub(crate) fn demand(&self) -> Demand {

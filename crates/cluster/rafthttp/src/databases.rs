@@ -11,19 +11,16 @@ use std::path::Path;
 pub trait Databases: Send + Sync + 'static {
     /// Checks a database and converts it to a checkpoint of the store in `dir`. Returns the index and term of the last
     /// entry that it includes. Blocks for as long as it reads and writes.
-    fn import(&self, database: &Path, dir: &Path) -> io::Result<(u64, u64)>;
-
-    /// Like [`Databases::import`], with the parts of the snapshot's message that define the members: an encoded
-    /// `raftpb.ConfState`, and the store of the v2 API. The members in the database may be outdated.
-    fn import_snapshot(
+    ///
+    /// The members in the database may be outdated. They are defined by two parts of the snapshot's message: an encoded
+    /// `raftpb.ConfState`, and the store of the v2 API.
+    fn import(
         &self,
         database: &Path,
         dir: &Path,
-        _configuration: &[u8],
-        _v2_store: &[u8],
-    ) -> io::Result<(u64, u64)> {
-        self.import(database, dir)
-    }
+        configuration: &[u8],
+        v2_store: &[u8],
+    ) -> io::Result<(u64, u64)>;
 
     /// Returns the current state of the store as a database.
     fn export(&self) -> BoxFuture<'static, io::Result<Export>>;

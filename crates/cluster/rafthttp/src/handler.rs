@@ -15,9 +15,10 @@ use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
-use model::Rejection;
 use model::pb::etcdserverpb as pb;
-use peer::{ConnectionHandle, EtcdProtocol, HttpBody, Requests, members_to_json};
+use model::{LeaseId, MemberId, Rejection, Revision};
+use node::Handle;
+use peer::{ConnectionHandle, EtcdProtocol, HttpBody, LocalMember, members_to_json};
 use prost::Message as _;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -35,14 +36,14 @@ const PROTOBUF: &str = "application/protobuf";
 /// Serves members that run etcd.
 pub(crate) struct Handler {
     pub shared: Arc<Shared>,
-    pub requests: Arc<dyn Requests>,
+    pub local: Arc<LocalMember>,
 }
 
 impl EtcdProtocol for Handler {
     fn serve(&self, request: Request<Incoming>) -> BoxFuture<'static, Response<HttpBody>> {
-        let (shared, requests) = (self.shared.clone(), self.requests.clone());
+        let (shared, local) = (self.shared.clone(), self.local.clone());
         Box::pin(async move {
-            let response = route(&shared, &requests, request).await;
+            let response = route(&shared, &local, request).await;
             let mut response = response.unwrap_or_else(Refusal::into_response);
             headers::sign_response(response.headers_mut(), &shared.identity);
             response
@@ -75,7 +76,7 @@ impl Refusal {
 
 type Outcome = Result<Response<HttpBody>, Refusal>;
 
-async fn route(shared: &Arc<Shared>, requests: &Arc<dyn Requests>, request: Request<Incoming>) -> Outcome {
+async fn route(shared: &Arc<Shared>, local: &LocalMember, request: Request<Incoming>) -> Outcome {
     let path = request.uri().path().to_owned();
     let expected = match path.as_str() {
         "/raft/probing" | "/members/hashkv" => Method::GET,
@@ -91,13 +92,13 @@ async fn route(shared: &Arc<Shared>, requests: &Arc<dyn Requests>, request: Requ
     }
     // The sender took this member for the etcd that ran here before. It will ask again what runs here.
     // This protocol does not carry the founding, so two members that run Quorate must not use it.
-    if headers::is_from_quorate(request.headers()) && !requests.versions().quorate.is_empty() {
+    if headers::is_from_quorate(request.headers()) && !(local.release)().is_empty() {
         return Err(Refusal::precondition("this member runs Quorate"));
     }
     match path.as_str() {
         "/raft/probing" => Ok(probe()),
         "/raft" => {
-            let sender = accept(shared, requests, &request, StatusCode::FORBIDDEN)?;
+            let sender = accept(shared, &request, StatusCode::FORBIDDEN)?;
             let body = body(request, FRAME_BYTES_MAX as usize).await?;
             let message = Message::decode(body).map_err(|reason| {
                 tracing::warn!(peer = %sender.member, reason, "rejected raft message");
@@ -111,7 +112,7 @@ async fn route(shared: &Arc<Shared>, requests: &Arc<dyn Requests>, request: Requ
             Ok(response(StatusCode::NO_CONTENT, TEXT, Bytes::new()))
         }
         "/raft/snapshot" => {
-            let sender = accept(shared, requests, &request, StatusCode::FORBIDDEN)?;
+            let sender = accept(shared, &request, StatusCode::FORBIDDEN)?;
             match receive_snapshot(shared, sender.member, request.into_body()).await {
                 Ok(()) => Ok(response(StatusCode::NO_CONTENT, TEXT, Bytes::new())),
                 Err(reason) => {
@@ -120,18 +121,18 @@ async fn route(shared: &Arc<Shared>, requests: &Arc<dyn Requests>, request: Requ
                 }
             }
         }
-        "/leases" => keep_alive(requests, body(request, REQUEST_BYTES_MAX).await?).await,
-        "/leases/internal" => time_to_live(requests, body(request, REQUEST_BYTES_MAX).await?).await,
+        "/leases" => renew_lease(local, body(request, REQUEST_BYTES_MAX).await?).await,
+        "/leases/internal" => time_to_live(local, body(request, REQUEST_BYTES_MAX).await?).await,
         "/members/hashkv" => {
             check_cluster(shared, &request)?;
-            hash_kv(requests, &body(request, REQUEST_BYTES_MAX).await?).await
+            hash_kv(local, &body(request, REQUEST_BYTES_MAX).await?).await
         }
         path => match (
             path.strip_prefix("/raft/stream/"),
             path.strip_prefix("/members/promote/"),
         ) {
-            (Some(stream), _) => open_stream(shared, requests, stream, &request),
-            (_, Some(id)) => promote(requests, id).await,
+            (Some(stream), _) => open_stream(shared, stream, &request),
+            (_, Some(id)) => promote(local, id).await,
             _ => Err(Refusal::new(StatusCode::NOT_FOUND, "404 page not found")),
         },
     }
@@ -154,14 +155,13 @@ fn identify(shared: &Shared, request: &Request<Incoming>) -> Result<Sender, Refu
 }
 
 /// Accepts the sender of a request unless it was removed from the cluster. It then gets the status `removed`.
-fn accept(
-    shared: &Arc<Shared>,
-    requests: &Arc<dyn Requests>,
-    request: &Request<Incoming>,
-    removed: StatusCode,
-) -> Result<Sender, Refusal> {
+fn accept(shared: &Arc<Shared>, request: &Request<Incoming>, removed: StatusCode) -> Result<Sender, Refusal> {
     let sender = identify(shared, request)?;
-    if requests.is_removed(sender.member) {
+    if shared
+        .inbox
+        .get()
+        .is_some_and(|inbox| inbox.is_removed(sender.member))
+    {
         tracing::warn!(peer = %sender.member, "rejected request from removed member");
         return Err(Refusal::new(removed, reasons::REMOVED));
     }
@@ -173,12 +173,7 @@ fn accept(
 }
 
 /// Opens a stream to the member that requests it. `stream` is its name and the member's ID.
-fn open_stream(
-    shared: &Arc<Shared>,
-    requests: &Arc<dyn Requests>,
-    stream: &str,
-    request: &Request<Incoming>,
-) -> Outcome {
+fn open_stream(shared: &Arc<Shared>, stream: &str, request: &Request<Incoming>) -> Outcome {
     let not_found = |reason: &'static str| Refusal::new(StatusCode::NOT_FOUND, reason);
     let (kind, id) = stream.split_once('/').ok_or_else(|| not_found("invalid path"))?;
     let kind = [StreamKind::Append, StreamKind::Message]
@@ -186,7 +181,7 @@ fn open_stream(
         .find(|known| known.name() == kind)
         .ok_or_else(|| not_found("invalid path"))?;
     let id = u64::from_str_radix(id, 16).map_err(|_| not_found("invalid from"))?;
-    let sender = accept(shared, requests, request, StatusCode::GONE)?;
+    let sender = accept(shared, request, StatusCode::GONE)?;
     if sender.member.0 != id {
         return Err(not_found("invalid from"));
     }
@@ -212,12 +207,10 @@ fn check_cluster(shared: &Shared, request: &Request<Incoming>) -> Result<(), Ref
     }
 }
 
-async fn keep_alive(requests: &Arc<dyn Requests>, body: Bytes) -> Outcome {
+async fn renew_lease(local: &LocalMember, body: Bytes) -> Outcome {
     let request = pb::LeaseKeepAliveRequest::decode(body).map_err(|_| invalid_request())?;
-    let ttls = requests
-        .keep_alives(vec![request.id])
-        .await
-        .map_err(lease_error)?;
+    let renew = async |node: Handle| node.keep_alives_as_leader(&[LeaseId(request.id)]).await;
+    let ttls = local.ask(renew).await.map_err(lease_error)?;
     match ttls.first().copied() {
         Some(ttl @ 1..) => {
             let answer = pb::LeaseKeepAliveResponse {
@@ -231,12 +224,13 @@ async fn keep_alive(requests: &Arc<dyn Requests>, body: Bytes) -> Outcome {
     }
 }
 
-async fn time_to_live(requests: &Arc<dyn Requests>, body: Bytes) -> Outcome {
+async fn time_to_live(local: &LocalMember, body: Bytes) -> Outcome {
     let request = LeaseInternalRequest::decode(body)
         .ok()
         .and_then(|request| request.time_to_live)
         .ok_or_else(invalid_request)?;
-    let mut found = requests.time_to_live(request).await.map_err(lease_error)?;
+    let find = async |node: Handle| node.time_to_live_as_leader(request).await;
+    let mut found = local.ask(find).await.map_err(lease_error)?;
     if found.ttl < 0 {
         return Err(lease_error(Rejection::LeaseNotFound));
     }
@@ -257,12 +251,10 @@ fn lease_error(rejection: Rejection) -> Refusal {
     Refusal::new(status, rejection.message())
 }
 
-async fn hash_kv(requests: &Arc<dyn Requests>, body: &Bytes) -> Outcome {
+async fn hash_kv(local: &LocalMember, body: &Bytes) -> Outcome {
     let request: HashRequest = serde_json::from_slice(body).map_err(|_| invalid_request())?;
-    let request = pb::HashKvRequest {
-        revision: request.revision,
-    };
-    let hash = requests.hash_kv(request).await.map_err(|rejection| {
+    let hash = async |node: Handle| node.hash_kv_unchecked(Revision(request.revision)).await;
+    let hash = local.ask(hash).await.map_err(|rejection| {
         // etcd compares the text without the prefix for clients.
         let reason = rejection.bare_message();
         Refusal::new(StatusCode::BAD_REQUEST, reason)
@@ -279,14 +271,15 @@ async fn hash_kv(requests: &Arc<dyn Requests>, body: &Bytes) -> Outcome {
     Ok(response(StatusCode::OK, JSON, answer))
 }
 
-async fn promote(requests: &Arc<dyn Requests>, id: &str) -> Outcome {
+async fn promote(local: &LocalMember, id: &str) -> Outcome {
     let id = id.parse().map_err(|_| {
         Refusal::new(
             StatusCode::NOT_FOUND,
             format!("member {id:.20} not found in cluster"),
         )
     })?;
-    match requests.promote(pb::MemberPromoteRequest { id }).await {
+    let promote = async |node: Handle| node.member_promote_as_leader(MemberId(id)).await;
+    match local.ask(promote).await {
         Ok(promoted) => Ok(response(StatusCode::OK, JSON, members_to_json(promoted.members))),
         Err(rejection) => {
             let (status, reason) = reasons::refuse_promotion(rejection);

@@ -5,11 +5,13 @@
 //!
 //! etcd's members talk HTTP/1.1 on their peer URLs. The *receiver* of messages opens two endless responses: one for
 //! appends, one for everything else. A member that cannot be reached this way gets single requests. Members that run
-//! Quorate use the protocol of `peer` among themselves, and [`Peers`] decides for each connection which of the two to use.
+//! Quorate use the protocol of `peer` among themselves, and [`Peers`] decides for each member which of the two to use
+//! (`calls.rs`). It is what the node knows as `node::Peers` and as its Raft transport.
 //!
 //! The codec has no I/O: [`stream`], [`snapshot_body`], [`headers`], [`message`]. [`guard`] rejects every message that
 //! would stop an etcd.
 
+mod calls;
 mod client;
 mod codec;
 mod databases;

@@ -14,7 +14,7 @@ const PROTOBUF: &str = "application/protobuf";
 const JSON: &str = "application/json";
 
 /// Lease renewals per connection. The caller sends the rest in further calls.
-const KEEP_ALIVES_MAX: usize = 256;
+const RENEWALS_MAX: usize = 256;
 
 /// `leasepb.LeaseInternalRequest`.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -58,11 +58,11 @@ pub(crate) struct HashHeader {
 
 impl Client {
     /// Renews leases in order. Returns the TTLs of the first ones, at least of one.
-    pub async fn keep_alives(&self, urls: &[String], ids: &[i64]) -> Result<Vec<i64>, Error> {
+    pub async fn renew_leases(&self, urls: &[String], ids: &[i64]) -> Result<Vec<i64>, Error> {
         let mut connection = self.open(urls).await?;
         let mut ttls = Vec::new();
-        for id in ids.iter().take(KEEP_ALIVES_MAX) {
-            match self.keep_alive(&mut connection, *id).await {
+        for id in ids.iter().take(RENEWALS_MAX) {
+            match self.renew_lease(&mut connection, *id).await {
                 Ok(ttl) => ttls.push(ttl),
                 Err(error) if ttls.is_empty() => return Err(error),
                 // The caller asks again, beginning with this one.
@@ -72,7 +72,7 @@ impl Client {
         Ok(ttls)
     }
 
-    async fn keep_alive(&self, connection: &mut Connection, id: i64) -> Result<i64, Error> {
+    async fn renew_lease(&self, connection: &mut Connection, id: i64) -> Result<i64, Error> {
         let request = pb::LeaseKeepAliveRequest { id }.encode_to_vec();
         let answer = self
             .ask(connection, Method::POST, "/leases", PROTOBUF, request)

@@ -263,7 +263,7 @@ async fn import(
 ) -> Result<PathBuf, String> {
     let (databases, configuration) = (shared.databases.clone(), expected.configuration.clone());
     let converted = tokio::task::spawn_blocking(move || {
-        let position = databases.import_snapshot(&database.0, &store.0, &configuration, &v2_store)?;
+        let position = databases.import(&database.0, &store.0, &configuration, &v2_store)?;
         Ok::<_, io::Error>((position, std::mem::take(&mut store.0)))
     });
     let ((index, term), store) = converted

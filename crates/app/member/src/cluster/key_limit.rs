@@ -1,7 +1,7 @@
 //! Learns the longest key that the storage engines of the other members can store. A longer one would stop them.
 
 use model::MemberId;
-use node::WeakHandle;
+use node::{Peers as _, WeakHandle};
 use rafthttp::Peers;
 use std::collections::BTreeMap;
 use std::time::Duration;

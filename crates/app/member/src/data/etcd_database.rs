@@ -33,11 +33,7 @@ impl Converter {
 }
 
 impl Databases for Converter {
-    fn import(&self, database: &Path, dir: &Path) -> io::Result<(u64, u64)> {
-        self.import_snapshot(database, dir, &[], &[])
-    }
-
-    fn import_snapshot(
+    fn import(
         &self,
         database: &Path,
         dir: &Path,

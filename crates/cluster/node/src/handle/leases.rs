@@ -106,7 +106,7 @@ impl Handle {
         };
         let peers = node.resources.peers.clone();
         let send =
-            async move |batch: Vec<LeaseId>| peers.keep_alives(leader, &batch).await.unwrap_or_default();
+            async move |batch: Vec<LeaseId>| peers.renew_leases(leader, &batch).await.unwrap_or_default();
         let mut batched = std::pin::pin!(batches.renew(ids, pace, send));
         // Another client's lease can hold a batch up, if it has expired or is unknown. Each client then also asks alone.
         match tokio::time::timeout(node.options.election_timeout / 4, &mut batched).await {
@@ -140,7 +140,7 @@ impl Handle {
         let ttls = self
             .forward_to_leader(
                 || self.keep_alives_as_leader(ids),
-                |leader| self.hedge(move || self.node.resources.peers.keep_alives(leader, ids)),
+                |leader| self.hedge(move || self.node.resources.peers.renew_leases(leader, ids)),
             )
             .await?;
         match ttls.is_empty() && !ids.is_empty() {
@@ -201,11 +201,6 @@ impl Handle {
             }
         }
         Ok(leases)
-    }
-
-    /// Renews a lease as leader; see [`Handle::keep_alives_as_leader`].
-    pub async fn keep_alive_as_leader(&self, id: LeaseId) -> Result<i64> {
-        Ok(self.keep_alives_as_leader(&[id]).await?.into_iter().sum())
     }
 
     /// Renews leases as leader, also for a forwarded [`Handle::keep_alives`]. Stops before one that must wait, unless it

@@ -165,11 +165,6 @@ impl Handle {
         Ok((self.snapshot_unchecked()?, warning))
     }
 
-    /// Returns the newest format in which this member takes a snapshot.
-    pub fn accepted_store_format(&self) -> u8 {
-        mvcc::FORMAT
-    }
-
     /// Returns the names of the capabilities that this member reports to the others.
     pub fn capabilities(&self) -> Vec<String> {
         let mut names = Vec::from(Capability::ALL.map(|capability| capability.name().to_owned()));

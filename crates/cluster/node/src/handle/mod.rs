@@ -308,8 +308,8 @@ impl Handle {
     }
 }
 
-/// A [`Handle`] that does not keep the node alive.
-#[derive(Clone)]
+/// A [`Handle`] that does not keep the node alive. The default is that of a node that is gone.
+#[derive(Clone, Default)]
 pub struct WeakHandle(Weak<NodeInner>);
 
 impl WeakHandle {

@@ -3,6 +3,7 @@
 pub(crate) mod environment;
 mod for_tests;
 pub(crate) mod log_archive;
+pub(crate) mod no_peers;
 pub(crate) mod peers;
 pub(crate) mod resources;
 

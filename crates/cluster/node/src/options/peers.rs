@@ -14,19 +14,8 @@ pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 /// Client for the other members, and the state of the connections to them. Each call is one attempt without a deadline:
 /// the node drops the future on timeout, and retries if that is useful.
 pub trait Peers: Send + Sync + 'static {
-    /// Renews a lease at the leader. Returns TTL 0 for an unknown lease, not an error.
-    fn keep_alive(&self, leader: MemberId, lease: LeaseId) -> BoxFuture<Result<i64>>;
-
-    /// Renews leases at the leader, in order. Returns the TTLs of the first ones, at least of one.
-    fn keep_alives(&self, leader: MemberId, leases: &[LeaseId]) -> BoxFuture<Result<Vec<i64>>> {
-        let renewal = leases.first().map(|lease| self.keep_alive(leader, *lease));
-        Box::pin(async move {
-            match renewal {
-                Some(renewal) => Ok(vec![renewal.await?]),
-                None => Ok(Vec::new()),
-            }
-        })
-    }
+    /// Renews leases at the leader, in order. Returns the TTLs of the first ones, at least of one. That of an unknown lease is 0.
+    fn renew_leases(&self, leader: MemberId, leases: &[LeaseId]) -> BoxFuture<Result<Vec<i64>>>;
 
     /// Returns the time to live of a lease from the leader; TTL -1 for an unknown lease.
     fn time_to_live(
@@ -83,12 +72,6 @@ pub trait Peers: Send + Sync + 'static {
     fn capabilities(&self, member: MemberId) -> BoxFuture<Option<Vec<String>>> {
         let _ = member;
         Box::pin(std::future::ready(None))
-    }
-
-    /// Returns the newest format of the store that a member can read; `None` if it does not respond.
-    fn store_format(&self, member: MemberId) -> BoxFuture<Option<u8>> {
-        let _ = member;
-        Box::pin(std::future::ready(Some(mvcc::FORMAT)))
     }
 
     /// Returns the name of a member's storage engine, which is empty if it has none. `None` if the member does not report

@@ -92,12 +92,7 @@ impl Transport for Link {
 }
 
 impl Peers for Link {
-    fn keep_alive(&self, leader: MemberId, lease: LeaseId) -> BoxFuture<Result<i64>> {
-        let peer = self.peer(leader);
-        Box::pin(async move { peer?.keep_alive_as_leader(lease).await })
-    }
-
-    fn keep_alives(&self, leader: MemberId, leases: &[LeaseId]) -> BoxFuture<Result<Vec<i64>>> {
+    fn renew_leases(&self, leader: MemberId, leases: &[LeaseId]) -> BoxFuture<Result<Vec<i64>>> {
         let (peer, leases) = (self.peer(leader), leases.to_vec());
         Box::pin(async move { peer?.keep_alives_as_leader(&leases).await })
     }

@@ -11,65 +11,24 @@ use api::quorate::peer::observer_client::ObserverClient;
 use api::quorate::peer::peer_client::PeerClient;
 use api::quorate::peer::{HandOverRequest, LeaseKeepAlivesRequest, MemberStatusRequest, RemainingTime};
 use distributed_tracing::TracedRequest;
-use futures::stream::{FuturesOrdered, StreamExt};
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
 use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use model::pb::quorate::tokens::{TokensRequest, TokensResponse};
-use model::{LeaseId, MemberId, Rejection};
+use model::{ClusterId, LeaseId, MemberId, Rejection, Revision};
 use std::time::Duration;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
-/// Concurrent calls that replace one batch of keep-alives. A connection has 256 streams, which other calls need too.
-const SINGLE_KEEP_ALIVES_MAX: usize = 32;
-
 impl Peers {
     /// Renews leases at `leader`, in order. Returns the TTLs of the first ones, at least of one.
-    pub async fn keep_alives(&self, leader: MemberId, ids: Vec<i64>) -> Result<Vec<i64>, Error> {
-        let request = LeaseKeepAlivesRequest { ids: ids.clone() };
-        let response = self.ask(leader, request, async |mut client, request| {
-            match client.lease_keep_alives(request).await {
-                // Not remembered, because the leader can restart with another version at any time.
-                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
-                response => Ok(response?.map(Some)),
-            }
-        });
-        match response.await? {
-            Some(response) => Ok(response.ttls),
-            None => self.keep_alives_singly(leader, ids).await,
-        }
-    }
-
-    /// Renews the first leases with one call each, for a leader that does not serve batches.
-    async fn keep_alives_singly(&self, leader: MemberId, mut ids: Vec<i64>) -> Result<Vec<i64>, Error> {
-        ids.truncate(SINGLE_KEEP_ALIVES_MAX);
-        let calls = ids
-            .into_iter()
-            .map(|id| self.keep_alive(leader, pb::LeaseKeepAliveRequest { id }));
-        let mut responses: FuturesOrdered<_> = calls.collect();
-        let mut ttls = Vec::new();
-        while let Some(response) = responses.next().await {
-            match response {
-                Ok(response) => ttls.push(response.ttl),
-                Err(error) if ttls.is_empty() => return Err(error),
-                // The caller asks again, beginning with this one.
-                Err(_) => break,
-            }
-        }
-        Ok(ttls)
-    }
-
-    /// Renews one lease at `leader`. A leader of release 5c7bd85 serves only [`Peers::keep_alives`].
-    pub async fn keep_alive(
-        &self,
-        leader: MemberId,
-        request: pb::LeaseKeepAliveRequest,
-    ) -> Result<pb::LeaseKeepAliveResponse, Error> {
-        self.ask(leader, request, async |mut client, request| {
-            client.lease_keep_alive(request).await
-        })
-        .await
+    pub async fn renew_leases(&self, leader: MemberId, ids: Vec<i64>) -> Result<Vec<i64>, Error> {
+        let response = self.ask(
+            leader,
+            LeaseKeepAlivesRequest { ids },
+            async |mut client, request| client.lease_keep_alives(request).await,
+        );
+        Ok(response.await?.ttls)
     }
 
     /// Queries `leader` for the remaining time to live of a lease.
@@ -84,24 +43,18 @@ impl Peers {
         .await
     }
 
-    /// Promotes a learner at `leader`.
-    pub async fn promote(
-        &self,
-        leader: MemberId,
-        request: pb::MemberPromoteRequest,
-    ) -> Result<pb::MemberPromoteResponse, Error> {
-        self.ask(leader, request, async |mut client, request| {
+    /// Promotes a learner at `leader`. Returns the members.
+    pub async fn promote(&self, leader: MemberId, learner: MemberId) -> Result<Vec<pb::Member>, Error> {
+        let request = pb::MemberPromoteRequest { id: learner.0 };
+        let response = self.ask(leader, request, async |mut client, request| {
             client.member_promote(request).await
-        })
-        .await
+        });
+        Ok(response.await?.members)
     }
 
     /// Queries a member for the hash of its keys.
-    pub async fn hash_kv(
-        &self,
-        id: MemberId,
-        request: pb::HashKvRequest,
-    ) -> Result<pb::HashKvResponse, Error> {
+    pub async fn hash_kv(&self, id: MemberId, revision: Revision) -> Result<pb::HashKvResponse, Error> {
+        let request = pb::HashKvRequest { revision: revision.0 };
         self.ask(id, request, async |mut client, request| {
             client.hash_kv(request).await
         })
@@ -125,7 +78,6 @@ impl Peers {
     }
 
     /// Asks a member what it has seen of its clients. Fails for earlier versions.
-    #[doc(hidden)]
     pub async fn observations(
         &self,
         id: MemberId,
@@ -142,7 +94,6 @@ impl Peers {
     }
 
     /// Asks a member for its simple tokens. The response of an earlier version is empty.
-    #[doc(hidden)]
     pub async fn tokens(&self, id: MemberId, request: TokensRequest) -> Result<TokensResponse, Error> {
         self.call(id, request, async |channel, request| {
             match LoginsClient::new(channel).tokens(request).await {
@@ -164,19 +115,14 @@ impl Peers {
         announced.await.map(drop)
     }
 
-    /// Sends the remaining times that the leader of `term` has promised. Returns whether `to` leads in the next term,
+    /// Sends the remaining times that a leader has promised. Returns whether `to` leads in the next term,
     /// and has used them.
-    pub async fn hand_over_leases(
-        &self,
-        to: MemberId,
-        term: u64,
-        leases: Vec<(LeaseId, Duration)>,
-    ) -> Result<bool, Error> {
+    pub async fn hand_over_leases(&self, to: MemberId, handover: node::LeaseHandover) -> Result<bool, Error> {
         let encode = |(id, remaining): (LeaseId, Duration)| RemainingTime {
             id: id.0,
             milliseconds: remaining.as_nanos().div_ceil(1_000_000) as u64,
         };
-        let leases = leases.into_iter().map(encode).collect();
+        let (term, leases) = (handover.term, handover.leases.into_iter().map(encode).collect());
         let response = self.call(to, HandOverRequest { term, leases }, async |channel, request| {
             LeaseHandoverClient::new(channel).hand_over(request).await
         });
@@ -191,18 +137,22 @@ impl Peers {
         .await
     }
 
+    /// Returns the IDs that the member at `urls` lists; `None` if it does not respond as a member of `cluster`.
+    pub async fn member_ids(&self, cluster: ClusterId, urls: Vec<String>) -> Option<Vec<MemberId>> {
+        for url in urls {
+            if let Ok(listed) = http::members_of(&*self.shared.connector, &url).await
+                && listed.cluster == cluster
+            {
+                return Some(listed.members.iter().map(|member| MemberId(member.id)).collect());
+            }
+        }
+        None
+    }
+
     /// Queries a member for its capabilities.
     pub async fn capabilities_of(&self, id: MemberId) -> Result<Option<Vec<String>>, Error> {
         self.try_urls(id, |connector, url| async move {
             http::capabilities_of(connector, &url).await
-        })
-        .await
-    }
-
-    /// Queries a member for the newest format of the store that it can read, over a separate connection.
-    pub async fn store_format_of(&self, id: MemberId) -> Result<u8, Error> {
-        self.try_urls(id, |connector, url| async move {
-            http::store_format_of(connector, &url).await
         })
         .await
     }

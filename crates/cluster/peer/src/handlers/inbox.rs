@@ -1,14 +1,19 @@
 //! The receiver of raft messages from other members.
 
 use bytes::Bytes;
-use model::MemberId;
+use model::{MemberId, Rejection};
+use node::WeakHandle;
 use raft_engine::StepError;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-/// Receives raft messages and delivery reports; implemented by [`raft_engine::Handle`]. No method may block.
+/// Receives raft messages, snapshots and delivery reports. Only [`Inbox::verify_snapshot`] may block.
 pub trait Inbox: Send + Sync + 'static {
+    /// Returns whether the member was removed from the cluster. Its messages and requests are then rejected with that reason.
+    fn is_removed(&self, id: MemberId) -> bool;
     /// Steps messages whose sender was checked. Stops at the first one that is rejected and drops those after it.
     fn step_all(&self, messages: Vec<Bytes>) -> Result<(), StepError>;
+    /// Compares the checksums of a snapshot that was received into `dir`.
+    fn verify_snapshot(&self, dir: &Path) -> Result<(), String>;
     /// Installs a snapshot that was received, verified and synced to `dir`. Takes ownership of the directory.
     fn install_snapshot(&self, message: Bytes, dir: PathBuf) -> Result<(), StepError>;
     /// Reports that messages to the member were lost.
@@ -21,28 +26,56 @@ pub trait Inbox: Send + Sync + 'static {
     fn append_empty_entry(&self) {}
 }
 
-impl Inbox for raft_engine::Handle {
+/// The inbox of a node.
+pub struct NodeInbox {
+    raft: raft_engine::Handle,
+    node: WeakHandle,
+}
+
+impl NodeInbox {
+    /// Creates the inbox, which does not keep the node alive.
+    pub fn new(node: &node::Handle) -> NodeInbox {
+        NodeInbox {
+            raft: node.raft().clone(),
+            node: node.weak(),
+        }
+    }
+}
+
+impl Inbox for NodeInbox {
+    fn is_removed(&self, id: MemberId) -> bool {
+        self.node
+            .upgrade()
+            .is_some_and(|node| node.cluster().is_removed(id))
+    }
+
+    fn verify_snapshot(&self, dir: &Path) -> Result<(), String> {
+        let node = self.node.upgrade().ok_or(Rejection::Stopped.message())?;
+        node.verify_received_snapshot(dir)
+            .map_err(|error| error.to_string())
+    }
+
     fn step_all(&self, messages: Vec<Bytes>) -> Result<(), StepError> {
-        raft_engine::Handle::step_all(self, messages)
+        self.raft.step_all(messages)
     }
 
     fn install_snapshot(&self, message: Bytes, dir: PathBuf) -> Result<(), StepError> {
-        raft_engine::Handle::install_snapshot(self, message, dir)
+        self.raft.install_snapshot(message, dir)
     }
 
     fn report_unreachable(&self, id: MemberId) {
-        raft_engine::Handle::report_unreachable(self, id.0);
+        self.raft.report_unreachable(id.0);
     }
 
     fn report_down(&self, id: MemberId) {
-        raft_engine::Handle::report_down(self, id.0);
+        self.raft.report_down(id.0);
     }
 
     fn report_snapshot(&self, id: MemberId, ok: bool) {
-        raft_engine::Handle::report_snapshot(self, id.0, ok);
+        self.raft.report_snapshot(id.0, ok);
     }
 
     fn append_empty_entry(&self) {
-        raft_engine::Handle::append_empty_entry(self);
+        self.raft.append_empty_entry();
     }
 }

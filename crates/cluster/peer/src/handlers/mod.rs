@@ -2,4 +2,3 @@
 
 pub(crate) mod etcd;
 pub(crate) mod inbox;
-pub(crate) mod requests;

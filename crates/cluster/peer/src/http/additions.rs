@@ -1,11 +1,9 @@
 //! Asks the voters whether they have accepted a committed addition of a learner.
 
 use super::{call, members_of, version_of};
-use crate::Connector;
+use crate::{Connector, Peers};
 use model::{ClusterId, MemberId};
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
 /// Longest time for which a replica stops applying entries.
@@ -13,39 +11,50 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A committed entry that adds a learner.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
-pub struct LearnerAddition {
-    pub cluster: ClusterId,
-    pub learner: MemberId,
+struct LearnerAddition {
+    cluster: ClusterId,
+    learner: MemberId,
     /// Whether the asking member would accept it by its own limit.
-    pub has_room: bool,
+    has_room: bool,
 }
 
-impl LearnerAddition {
-    /// Returns the first answer of the voters at `urls`. Blocks, so it must not run on a thread of `runtime`.
+impl Peers {
+    /// Returns the first answer of the voters at `urls`, or `None` at once unless this member is a replica. Blocks, so it
+    /// must not run on a thread of the transport's runtime.
     pub fn ask_voters(
-        self,
-        runtime: &Handle,
-        connector: &Arc<dyn Connector>,
+        &self,
+        cluster: ClusterId,
         urls: Vec<String>,
+        learner: MemberId,
+        has_room: bool,
     ) -> Option<bool> {
+        if !self.shared.is_replica {
+            return None;
+        }
+        let addition = LearnerAddition {
+            cluster,
+            learner,
+            has_room,
+        };
         let (sender, answers) = std::sync::mpsc::channel();
         // Dropping the set cancels the requests that are left.
         let mut requests = JoinSet::new();
         for url in urls {
-            let (sender, connector) = (sender.clone(), connector.clone());
+            let (sender, connector) = (sender.clone(), self.shared.connector.clone());
             let request = async move {
-                if let Some(is_accepted) = self.ask(&*connector, &url).await {
+                if let Some(is_accepted) = addition.ask(&*connector, &url).await {
                     let _ = sender.send(is_accepted);
                 }
             };
-            requests.spawn_on(request, runtime);
+            requests.spawn_on(request, &self.shared.runtime);
         }
         drop(sender);
         answers.recv_timeout(TIMEOUT).ok()
     }
+}
 
+impl LearnerAddition {
     async fn ask(self, connector: &dyn Connector, url: &str) -> Option<bool> {
         if version_of(connector, url).await.ok()?.quorate.is_empty() {
             // etcd serves this path after a linearizable read, so it has applied the entry when it responds.

@@ -8,11 +8,10 @@
 //! All other requests between members carry the sender's stage and the number of its process in headers. They are checked
 //! once for each request, and therefore not for each raft message.
 
-use super::{call, raw_json, read_body, text};
+use super::{raw_json, read_body, text};
 use crate::identity::{CLUSTER, MEMBER};
 use crate::proof::wire::{PROOF, Standing};
 use crate::shared::Shared;
-use crate::{Connector, Error};
 use bytes::Bytes;
 use futures::FutureExt;
 use http::{HeaderMap, Method, Request, Response, StatusCode};
@@ -69,22 +68,6 @@ impl Founding for Supervisor {
 
     fn supervisor(&self) -> Option<&Supervisor> {
         Some(self)
-    }
-}
-
-/// Fetches the status of the member at a peer URL, and sends it `own`. Returns `None` if etcd or an earlier version
-/// responds.
-pub async fn founding_of(
-    connector: &dyn Connector,
-    url: &str,
-    own: Option<&Status>,
-) -> Result<Option<Status>, Error> {
-    // Fails only for maps whose keys are neither strings nor numbers.
-    let body = own.map(|status| serde_json::to_vec(status).unwrap_or_default().into());
-    match call(connector, url, PATH, body).await {
-        Ok((_, status)) => Ok(Some(status)),
-        Err(error) if crate::http::is_not_found(&error) => Ok(None),
-        Err(error) => Err(error),
     }
 }
 

@@ -11,7 +11,7 @@ use super::{TIMEOUT, call, call_with, json, read_body, text};
 use crate::identity::{URLS, URLS_MAX};
 use crate::proof::wire::{Standing, UNPROVEN};
 use crate::{
-    Authenticator, Connector, Demand, Error, IncomingConnection, JoinRequest, JoinResponse, Requests,
+    Authenticator, Connector, Demand, Error, IncomingConnection, JoinRequest, JoinResponse, LocalMember,
 };
 use bytes::Bytes;
 use futures::StreamExt;
@@ -21,21 +21,16 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
-use model::ClusterId;
-use parking_lot::Mutex;
 use rejections::{Port, Rejections};
 use startup::{Caller, StartupState};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io;
-use std::sync::Arc;
 
 pub(crate) const JOIN_PATH: &str = "/members/join";
 pub(crate) const EMPTY_PATH: &str = "/members/empty";
 pub(crate) const HEARD_PATH: &str = "/members/heard";
 
-/// Clusters that an empty process remembers: more than have ever used one address.
-const HEARD_MAX: usize = 64;
 /// Largest accepted request: a token and some URLs.
 const REQUEST_BYTES_MAX: usize = 4 << 10;
 /// Connections that a process without a member serves at the same time.
@@ -64,42 +59,6 @@ pub async fn request_join(
 /// Fetches the nonce of the process at a peer URL. Fails unless that process has an empty data directory.
 pub async fn nonce_of(connector: &dyn Connector, url: &str) -> Result<u64, Error> {
     Ok(call(connector, url, EMPTY_PATH, None).await?.1)
-}
-
-/// The clusters whose members have called a process with an empty data directory. Clones share their content.
-#[derive(Clone, Default, Debug)]
-pub struct HeardClusters(Arc<Mutex<BTreeSet<u64>>>);
-
-impl HeardClusters {
-    /// Returns whether a member of this cluster has called.
-    pub fn contains(&self, cluster: ClusterId) -> bool {
-        self.0.lock().contains(&cluster.0)
-    }
-
-    fn add(&self, cluster: ClusterId) {
-        let mut clusters = self.0.lock();
-        if clusters.len() < HEARD_MAX {
-            clusters.insert(cluster.0);
-        }
-    }
-}
-
-/// Fetches the clusters whose members have called the empty process at a peer URL.
-pub async fn clusters_heard_by(connector: &dyn Connector, url: &str) -> Result<HeardClusters, Error> {
-    let (_, clusters) = call(connector, url, HEARD_PATH, None).await?;
-    Ok(HeardClusters(Arc::new(Mutex::new(clusters))))
-}
-
-/// Serves the peer URLs of a process with an empty data directory, until `incoming` ends or the future is dropped.
-pub async fn serve_nonce(incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>, nonce: u64) {
-    let heard = HeardClusters::default();
-    let respond = |request: &Request<Incoming>| {
-        if let Some((cluster, _)) = caller_of(request.headers()) {
-            heard.add(cluster);
-        }
-        respond_as_empty(request, Some(nonce), &heard.0.lock())
-    };
-    serve_without_member(incoming, || true, respond).await;
 }
 
 /// Serves the peer URLs of a process that is starting, until `incoming` ends or the future is dropped.
@@ -185,15 +144,15 @@ pub(crate) async fn serve_without_member(
 /// Handles `POST /members/join`. Calls `record` with the reason if the sender is rejected.
 pub(crate) async fn respond(
     request: Request<Incoming>,
-    requests: &dyn Requests,
+    local: &LocalMember,
     demand: Demand,
     standing: Standing,
     record: impl FnOnce(&str),
 ) -> Response<Full<Bytes>> {
     let body = read_body(request, REQUEST_BYTES_MAX).await;
     let result = match body.and_then(|body| serde_json::from_slice(&body).ok()) {
-        Some(request @ JoinRequest::Admit { .. }) => requests.join(request, demand != Demand::Nobody).await,
-        Some(request) if standing == Standing::Member => requests.join(request, false).await,
+        Some(request @ JoinRequest::Admit { .. }) => local.join(request, demand != Demand::Nobody).await,
+        Some(request) if standing == Standing::Member => local.join(request, false).await,
         Some(_) => Err(UNPROVEN.to_owned()),
         None => return text(StatusCode::BAD_REQUEST, "invalid join request\n"),
     };

@@ -4,10 +4,10 @@ pub(crate) mod additions;
 pub(crate) mod foundings;
 pub(crate) mod join;
 pub(crate) mod keys;
+pub(crate) mod messages;
 pub(crate) mod probe;
 
-use crate::handlers::requests::STORE_FORMAT_WITHOUT_PATH;
-use crate::{Connector, Error, Requests, StoreEngine, Versions};
+use crate::{Connector, Error, Identity, LocalMember, StoreEngine, Versions};
 use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE, HOST};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
@@ -62,14 +62,6 @@ pub async fn version_of(connector: &dyn Connector, url: &str) -> Result<Versions
 pub async fn capabilities_of(connector: &dyn Connector, url: &str) -> Result<Option<Vec<String>>, Error> {
     match call(connector, url, CAPABILITIES_PATH, None).await {
         Err(error) if is_not_found(&error) => Ok(None),
-        response => Ok(response?.1),
-    }
-}
-
-/// Fetches the newest format of the store that the member at a peer URL can read.
-pub async fn store_format_of(connector: &dyn Connector, url: &str) -> Result<u8, Error> {
-    match call(connector, url, STORE_FORMAT_PATH, None).await {
-        Err(error) if is_not_found(&error) => Ok(STORE_FORMAT_WITHOUT_PATH),
         response => Ok(response?.1),
     }
 }
@@ -140,9 +132,10 @@ impl Member {
 pub(crate) fn respond(
     method: &Method,
     path: &str,
-    cluster: ClusterId,
-    requests: &dyn Requests,
+    own: &Identity,
+    local: &LocalMember,
 ) -> Response<Full<Bytes>> {
+    let node = local.node.upgrade();
     let response = match path {
         "/version" | "/members" | "/health" | "/downgrade/enabled" if method != Method::GET => {
             let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
@@ -151,22 +144,26 @@ pub(crate) fn respond(
                 .insert(ALLOW, HeaderValue::from_static("GET"));
             response
         }
-        CAPABILITIES_PATH => json(&requests.capabilities()),
-        HISTORY_QUOTA_PATH => json(&requests.history_quota()),
-        STORE_ENGINE_PATH => json(&requests.store_engine()),
-        STORE_FORMAT_PATH => json(&requests.store_format()),
-        "/version" => json(&requests.versions()),
-        "/members" => raw_json(members_to_json(requests.members())),
-        "/health" if requests.healthy() => json(&serde_json::json!({"health": "true"})),
+        CAPABILITIES_PATH => json(&node.map(|node| node.capabilities())),
+        HISTORY_QUOTA_PATH => json(&node.and_then(|node| node.history_quota())),
+        STORE_ENGINE_PATH => json(&local.store_engine()),
+        STORE_FORMAT_PATH => json(&node::STORE_FORMAT),
+        "/version" => json(&local.versions(&own.version)),
+        "/members" => raw_json(members_to_json(local.members())),
+        "/health" if local.has_leader() => json(&serde_json::json!({"health": "true"})),
         "/health" => {
             let mut response = json(&serde_json::json!({"health": "false"}));
             *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
             response
         }
-        "/downgrade/enabled" => text(StatusCode::OK, requests.downgrade_enabled().to_string()),
+        "/downgrade/enabled" => {
+            let is_enabled =
+                node.is_some_and(|node| node.cluster().downgrade() != membership::Downgrade::Off);
+            text(StatusCode::OK, is_enabled.to_string())
+        }
         _ => text(StatusCode::NOT_FOUND, "404 page not found\n"),
     };
-    with_cluster_id(response, cluster)
+    with_cluster_id(response, own.cluster)
 }
 
 /// Reads the body of a request. Returns `None` if it is too large, too slow or incomplete.

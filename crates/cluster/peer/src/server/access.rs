@@ -89,7 +89,7 @@ impl Service {
         let caller = caller_of(headers);
         let is_foreign = caller.is_some_and(|(cluster, _)| cluster != shared.identity.cluster);
         // With another founding, this member may be the one whose list is wrong.
-        let is_removed = caller.is_some_and(|(_, member)| self.requests.is_removed(member))
+        let is_removed = caller.is_some_and(|(_, member)| shared.is_removed(member))
             && !is_foreign
             && shared.check_founding(headers).is_ok();
         let (status, reason) = match (is_foreign, is_removed) {

@@ -4,7 +4,7 @@
 //! would let them retry for ever, and meanwhile they can form a second cluster. Current versions read their removal from
 //! this member's profile instead, and record it.
 
-use crate::Requests;
+use super::service::Service;
 use crate::http::foundings::{PROCESS, caller_of};
 use crate::http::text;
 use crate::identity::{Identity, REMOVED};
@@ -13,9 +13,9 @@ use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use http_body_util::Full;
 
 /// Returns whether the sender of a request is such a member. Without a leader, this member may be the stale one.
-pub(crate) fn is_sender(headers: &HeaderMap, own: &Identity, requests: &dyn Requests) -> bool {
-    let is_removed = |(cluster, member)| cluster == own.cluster && requests.is_removed(member);
-    !headers.contains_key(PROCESS) && caller_of(headers).is_some_and(is_removed) && requests.healthy()
+pub(crate) fn is_sender(headers: &HeaderMap, Service { shared, local }: &Service) -> bool {
+    let is_removed = |(cluster, member)| cluster == shared.identity.cluster && shared.is_removed(member);
+    !headers.contains_key(PROCESS) && caller_of(headers).is_some_and(is_removed) && local.has_leader()
 }
 
 /// Returns the response to a request in etcd's protocol.

@@ -41,11 +41,6 @@ impl Router {
         Router { service, grpc }
     }
 
-    fn is_from_removed(&self, request: &Request<Incoming>) -> bool {
-        let Service { shared, requests } = &self.service;
-        removed::is_sender(request.headers(), &shared.identity, &**requests)
-    }
-
     pub fn authenticator(&self) -> Option<Arc<Authenticator>> {
         self.service.shared.authenticator.clone()
     }
@@ -64,7 +59,11 @@ impl Router {
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
         let path = request.uri().path();
-        if !is_grpc && is_etcd_path(path) && path != join::JOIN_PATH && self.is_from_removed(&request) {
+        if !is_grpc
+            && is_etcd_path(path)
+            && path != join::JOIN_PATH
+            && removed::is_sender(request.headers(), &self.service)
+        {
             let response = removed::tell_etcd(path, &self.service.shared.identity);
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
@@ -96,7 +95,7 @@ impl Router {
     async fn route_grpc(mut self, request: Request<Incoming>) -> Response<Body> {
         // Not a rejection for good: the caller retries soon, and members that wait must hear from it.
         if let Err(reason) = self.service.shared.check_founding(request.headers()) {
-            return match self.is_from_removed(&request) {
+            return match removed::is_sender(request.headers(), &self.service) {
                 true => tonic::Status::failed_precondition(REMOVED).into_http(),
                 false => tonic::Status::unavailable(reason).into_http(),
             };
@@ -118,10 +117,10 @@ impl Router {
     async fn route_http(self, request: Request<Incoming>, standing: Standing) -> Response<Body> {
         let cluster = self.service.shared.identity.cluster;
         if request.method() == Method::POST && request.uri().path() == join::JOIN_PATH {
-            let Service { shared, requests } = &self.service;
+            let Service { shared, local } = &self.service;
             let connection = request.extensions().get().cloned();
             let record = |reason: &str| self.service.record(connection.as_ref(), reason);
-            let response = join::respond(request, &**requests, shared.demand(), standing, record).await;
+            let response = join::respond(request, local, shared.demand(), standing, record).await;
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
         let path = request.uri().path();
@@ -140,7 +139,7 @@ impl Router {
             return http::with_cluster_id(response, cluster).map(Body::new);
         }
         if path == fetch::PATH && request.method() == Method::POST {
-            let response = fetch::respond(&request, &self.service.shared, &self.service.requests);
+            let response = fetch::respond(&request, &self.service.shared, &self.service.local);
             return http::with_cluster_id(response, cluster);
         }
         if path == direct::PATH {
@@ -152,6 +151,12 @@ impl Router {
                 None => self.service.shared.warn_about_etcd(),
             }
         }
-        http::respond(request.method(), path, cluster, &*self.service.requests).map(Body::new)
+        http::respond(
+            request.method(),
+            path,
+            &self.service.shared.identity,
+            &self.service.local,
+        )
+        .map(Body::new)
     }
 }

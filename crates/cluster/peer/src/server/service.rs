@@ -1,7 +1,7 @@
 //! gRPC service for other members.
 
 use super::connection_handle::ConnectionHandle;
-use crate::Requests;
+use crate::LocalMember;
 use crate::calls::traces;
 use crate::connection::routes::{Routes, responses};
 use crate::connection::{BATCH_TIMEOUT, dial};
@@ -23,7 +23,8 @@ use model::pb::etcdserverpb as pb;
 use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
 use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use model::pb::quorate::tokens::{TokensRequest, TokensResponse};
-use model::{LeaseId, Rejection};
+use model::{LeaseId, MemberId, Rejection, Revision};
+use node::Handle;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -33,14 +34,14 @@ use tonic::{Code, Request, Response, Status, Streaming};
 #[derive(Clone)]
 pub(crate) struct Service {
     pub(crate) shared: Arc<Shared>,
-    pub(crate) requests: Arc<dyn Requests>,
+    pub(crate) local: Arc<LocalMember>,
 }
 
 impl Service {
     /// Checks the sender of a request and marks its connection as authenticated.
     pub(crate) fn authenticate<T>(&self, request: &Request<T>) -> Result<Sender, Status> {
         let sender = self.shared.identity.check(request.metadata())?;
-        if self.requests.is_removed(sender.member) {
+        if self.shared.is_removed(sender.member) {
             tracing::warn!(peer = %sender.member, "rejected request from removed member");
             return Err(Status::failed_precondition(REMOVED));
         }
@@ -63,7 +64,7 @@ impl Service {
         sender: &Sender,
         batches: impl IntoIterator<Item = RaftBatch>,
     ) -> Result<(), Status> {
-        if self.requests.is_removed(sender.member) {
+        if self.shared.is_removed(sender.member) {
             return Err(Status::failed_precondition(REMOVED));
         }
         if let Some(outdated) = self.shared.peer(sender.member).and_then(|peer| peer.outdated()) {
@@ -77,7 +78,8 @@ impl Service {
 impl Diagnosis for Service {
     async fn health(&self, request: Request<MemberStatusRequest>) -> Result<Response<MemberHealth>, Status> {
         self.authenticate(&request)?;
-        into_response(self.requests.health())
+        let health = self.local.reports.health.get().and_then(|source| source());
+        into_response(health.ok_or(Rejection::Stopped))
     }
 }
 
@@ -85,7 +87,8 @@ impl Diagnosis for Service {
 impl Logins for Service {
     async fn tokens(&self, request: Request<TokensRequest>) -> Result<Response<TokensResponse>, Status> {
         self.authenticate(&request)?;
-        into_response(self.requests.tokens(request.into_inner()).await)
+        let list = async |node: Handle| node.tokens_for_peer(request.into_inner()).await;
+        into_response(self.local.ask(list).await)
     }
 }
 
@@ -96,7 +99,11 @@ impl Observer for Service {
         request: Request<ObservationsRequest>,
     ) -> Result<Response<Observations>, Status> {
         self.authenticate(&request)?;
-        into_response(self.requests.observations(request.into_inner()).await)
+        let observations = match self.local.reports.observations.get() {
+            Some(source) => source(request.into_inner()).await,
+            None => None,
+        };
+        into_response(observations.ok_or(Rejection::Stopped))
     }
 }
 
@@ -157,7 +164,6 @@ impl Peer for Service {
         let sender = self.authenticate(&request)?;
         Ok(Response::new(receive(
             self.shared.clone(),
-            self.requests.clone(),
             sender,
             request.into_inner(),
         )))
@@ -175,22 +181,12 @@ impl Peer for Service {
         request: Request<LeaseKeepAlivesRequest>,
     ) -> Result<Response<LeaseKeepAlivesResponse>, Status> {
         self.authenticate(&request)?;
-        let ttls = self.requests.keep_alives(request.into_inner().ids).await;
+        let ids = Vec::from_iter(request.into_inner().ids.into_iter().map(LeaseId));
+        let ttls = self
+            .local
+            .ask(async |node| node.keep_alives_as_leader(&ids).await)
+            .await;
         into_response(ttls.map(|ttls| LeaseKeepAlivesResponse { ttls }))
-    }
-
-    async fn lease_keep_alive(
-        &self,
-        request: Request<pb::LeaseKeepAliveRequest>,
-    ) -> Result<Response<pb::LeaseKeepAliveResponse>, Status> {
-        self.authenticate(&request)?;
-        let id = request.into_inner().id;
-        let ttls = self.requests.keep_alives(vec![id]).await;
-        // A TTL of 0 would tell the client that its lease is gone.
-        let ttl = ttls.and_then(|ttls| ttls.first().copied().ok_or(Rejection::Timeout));
-        // The caller adds its own header for its client.
-        let header = None;
-        into_response(ttl.map(|ttl| pb::LeaseKeepAliveResponse { header, id, ttl }))
     }
 
     async fn lease_time_to_live(
@@ -198,7 +194,8 @@ impl Peer for Service {
         request: Request<pb::LeaseTimeToLiveRequest>,
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
         self.authenticate(&request)?;
-        into_response(self.requests.time_to_live(request.into_inner()).await)
+        let find = async |node: Handle| node.time_to_live_as_leader(request.into_inner()).await;
+        into_response(self.local.ask(find).await)
     }
 
     async fn member_promote(
@@ -206,7 +203,13 @@ impl Peer for Service {
         request: Request<pb::MemberPromoteRequest>,
     ) -> Result<Response<pb::MemberPromoteResponse>, Status> {
         self.authenticate(&request)?;
-        into_response(self.requests.promote(request.into_inner()).await)
+        let learner = MemberId(request.into_inner().id);
+        let promote = async |node: Handle| {
+            let members = node.member_promote_as_leader(learner).await?.members;
+            let header = Some(node.header());
+            Ok(pb::MemberPromoteResponse { header, members })
+        };
+        into_response(self.local.ask(promote).await)
     }
 
     async fn member_status(
@@ -214,7 +217,8 @@ impl Peer for Service {
         request: Request<MemberStatusRequest>,
     ) -> Result<Response<MemberStatus>, Status> {
         self.authenticate(&request)?;
-        into_response(self.requests.status())
+        let status = self.local.reports.status.get().and_then(|source| source());
+        into_response(status.ok_or(Rejection::Stopped))
     }
 
     async fn announce_traces(
@@ -222,8 +226,9 @@ impl Peer for Service {
         request: Request<TraceAnnouncement>,
     ) -> Result<Response<TraceAnnouncementResponse>, Status> {
         self.authenticate(&request)?;
-        let requests = traces::decode(request.into_inner());
-        self.requests.add_announced_traces(requests);
+        if let Some(node) = self.local.node.upgrade() {
+            node.add_announced_traces(traces::decode(request.into_inner()));
+        }
         Ok(Response::new(TraceAnnouncementResponse {}))
     }
 
@@ -232,7 +237,9 @@ impl Peer for Service {
         request: Request<pb::HashKvRequest>,
     ) -> Result<Response<pb::HashKvResponse>, Status> {
         self.authenticate(&request)?;
-        into_response(self.requests.hash_kv(request.into_inner()).await)
+        let revision = Revision(request.into_inner().revision);
+        let hash = async |node: Handle| node.hash_kv_unchecked(revision).await;
+        into_response(self.local.ask(hash).await)
     }
 }
 
@@ -245,9 +252,9 @@ impl LeaseHandover for Service {
         self.authenticate(&request)?;
         let HandOverRequest { term, leases } = request.into_inner();
         let decode = |lease: RemainingTime| (LeaseId(lease.id), Duration::from_millis(lease.milliseconds));
-        let accepted = self
-            .requests
-            .inherit_leases(term, leases.into_iter().map(decode).collect());
+        let leases = leases.into_iter().map(decode).collect();
+        let inherit = async |node: Handle| Ok(node.inherit_leases(&node::LeaseHandover { term, leases }));
+        let accepted = self.local.ask(inherit).await;
         into_response(accepted.map(|accepted| HandOverResponse { accepted }))
     }
 }

@@ -17,7 +17,7 @@ use crate::proof::Callee;
 use crate::proof::wire::{PROOF, UNPROVEN};
 use crate::server::connection_handle::ConnectionHandle;
 use crate::shared::Shared;
-use crate::{Authenticator, Connector, Requests, StoreRequest, checksum};
+use crate::{Authenticator, Connector, LocalMember, StoreRequest, checksum};
 use api::quorate::peer::snapshot_chunk::Part;
 use api::quorate::peer::{SnapshotBegin, SnapshotChunk};
 use bytes::{Buf, Bytes, BytesMut};
@@ -25,7 +25,7 @@ use http::header::HOST;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty, StreamBody};
 use hyper::body::{Frame, Incoming};
-use model::ClusterId;
+use model::{ClusterId, Rejection};
 use net::http1;
 use prost::Message;
 use startup::founding::Stage;
@@ -190,7 +190,7 @@ impl Chunks {
 pub(crate) fn respond(
     request: &Request<Incoming>,
     shared: &Arc<Shared>,
-    requests: &Arc<dyn Requests>,
+    local: &Arc<LocalMember>,
 ) -> Response<Body> {
     let refuse = |status, reason: &str| text(status, format!("{reason}\n")).map(Body::new);
     let header = |name| request.headers().get(name)?.to_str().ok();
@@ -208,7 +208,7 @@ pub(crate) fn respond(
         Some((cluster, _)) if cluster != shared.identity.cluster => {
             return refuse(StatusCode::PRECONDITION_FAILED, CLUSTER_MISMATCH);
         }
-        Some((_, wanted)) if requests.is_removed(wanted.member) => return refuse(StatusCode::GONE, REMOVED),
+        Some((_, wanted)) if shared.is_removed(wanted.member) => return refuse(StatusCode::GONE, REMOVED),
         Some((_, wanted)) => wanted,
     };
     if let Some(connection) = request.extensions().get::<ConnectionHandle>() {
@@ -216,10 +216,10 @@ pub(crate) fn respond(
     }
     let engine = header(ENGINE).map(str::to_owned);
     let (chunks, stream) = mpsc::channel(2);
-    let (shared, requests) = (shared.clone(), requests.clone());
+    let (shared, local) = (shared.clone(), local.clone());
     tokio::spawn(async move {
         let peer = wanted.member;
-        match supply(&shared, &*requests, (wanted, engine), &chunks).await {
+        match supply(&shared, &local, (wanted, engine), &chunks).await {
             Ok(()) => tracing::info!(%peer, "sent a copy of the store for a repair"),
             Err(reason) => tracing::warn!(%peer, reason, "failed to send a copy of the store for a repair"),
         }
@@ -231,7 +231,7 @@ type ChunkSender = mpsc::Sender<Result<Frame<Bytes>, Infallible>>;
 
 async fn supply(
     shared: &Shared,
-    requests: &dyn Requests,
+    local: &LocalMember,
     (wanted, engine): (StoreRequest, Option<String>),
     chunks: &ChunkSender,
 ) -> Result<(), String> {
@@ -241,10 +241,10 @@ async fn supply(
             .acquire()
             .await
             .map_err(|error| error.to_string())?;
-        let checkpoint = match engine {
-            Some(engine) => requests.store_for_repair_on(engine, wanted).await?,
-            None => requests.store_for_repair(wanted).await?,
-        };
+        let node = local.node.upgrade().ok_or(Rejection::Stopped.message())?;
+        let checkpoint =
+            node.store_for_repair_on(engine, wanted.member, wanted.index_min, wanted.needs_new_entry);
+        let checkpoint = checkpoint.await.map_err(|error| error.to_string())?;
         let dir = checkpoint.path().to_owned();
         let files = blocking(move || list(&dir))
             .await

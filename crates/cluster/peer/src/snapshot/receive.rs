@@ -4,7 +4,7 @@ use super::file_sync::FileSync;
 use super::{check_files, file_path};
 use crate::identity::Sender;
 use crate::shared::Shared;
-use crate::{Requests, checksum};
+use crate::{Inbox, checksum};
 use api::quorate::peer::snapshot_chunk::Part;
 use api::quorate::peer::{SnapshotBegin, SnapshotChunk, SnapshotData, SnapshotProgress};
 use bytes::Bytes;
@@ -119,7 +119,6 @@ impl Receiver {
 /// Receives a snapshot, or the rest of an interrupted one.
 pub(crate) fn receive(
     shared: Arc<Shared>,
-    requests: Arc<dyn Requests>,
     sender: Sender,
     chunks: Streaming<SnapshotChunk>,
 ) -> BoxStream<'static, Result<SnapshotProgress, Status>> {
@@ -127,7 +126,7 @@ pub(crate) fn receive(
     tokio::spawn(async move {
         let member = sender.member;
         let metrics = shared.metrics.receiving(member);
-        let result = run(&shared, requests, &sender, chunks, &progress).await;
+        let result = run(&shared, &sender, chunks, &progress).await;
         let outcome = match result {
             Ok(()) => {
                 metrics.done();
@@ -152,7 +151,6 @@ type ProgressSender = mpsc::Sender<Result<SnapshotProgress, Status>>;
 
 async fn run(
     shared: &Arc<Shared>,
-    requests: Arc<dyn Requests>,
     sender: &Sender,
     mut chunks: Streaming<SnapshotChunk>,
     progress: &ProgressSender,
@@ -224,17 +222,17 @@ async fn run(
     let finished = finished.map_err(io::Error::other).flatten();
     let (message, dir) = finished.map_err(|error| PartError::Io(error).into_status())?;
     failpoint::point!("snapshotAfterReceive");
-    let dir = verify(requests, sender.member, dir).await?;
+    let dir = verify(inbox.clone(), sender.member, dir).await?;
     inbox
         .install_snapshot(message, dir)
         .map_err(|error| Status::unavailable(error.to_string()))
 }
 
 /// Compares the checksums within the files. Those of the transfer only show that the sender has the same bytes.
-async fn verify(requests: Arc<dyn Requests>, sender: MemberId, dir: PathBuf) -> Result<PathBuf, Status> {
+async fn verify(inbox: Arc<dyn Inbox>, sender: MemberId, dir: PathBuf) -> Result<PathBuf, Status> {
     let verified = tokio::task::spawn_blocking(move || {
         let mut guard = TempDirGuard(Some(dir.clone()));
-        requests.verify_snapshot(&dir)?;
+        inbox.verify_snapshot(&dir)?;
         guard.0 = None;
         Ok(dir)
     });

@@ -40,7 +40,7 @@ async fn foreign_and_removed_members_get_no_stream() {
     let a = Node::start(1).await;
     assert_eq!(upgrade(&a, "c2").await.1, "412");
     assert_eq!(upgrade(&a, "c1").await.1, "101");
-    a.requests.removed.lock().unwrap().insert(MemberId(9));
+    a.raft.removed.lock().unwrap().insert(MemberId(9));
     assert_eq!(upgrade(&a, "c1").await.1, "412");
 }
 

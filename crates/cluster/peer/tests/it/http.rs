@@ -1,8 +1,7 @@
 //! Tests of the HTTP endpoints that are not gRPC.
 
-use crate::util::{CLUSTER, Node, TIMEOUT};
+use crate::util::{CLUSTER, Leader, Node, TIMEOUT};
 use peer::{Error, Plain, members_of, version_of};
-use std::sync::atomic::Ordering;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -23,15 +22,17 @@ async fn raw(url: &str, request: &str) -> String {
 
 #[tokio::test]
 async fn etcd_http_endpoints_share_the_port_with_grpc() {
-    let a = Node::start(1).await;
-    let members = concat!(
-        r#"[{"id":10276657743932975437,"peerURLs":["http://a:2380"],"name":"a","clientURLs":["http://a:2379"]},"#,
-        r#"{"id":2,"peerURLs":["http://b:2380"],"isLearner":true}]"#
+    let leader = Leader::start(1).await;
+    let (a, learner) = (Node::serve(&leader.node).await, leader.add_learner().await.0);
+    let members = format!(
+        "[{},{}]",
+        r#"{"id":1,"peerURLs":["http://a:2380"],"name":"one","clientURLs":["http://127.0.0.1:2379"]}"#,
+        format_args!(r#"{{"id":{learner},"peerURLs":["http://b:2380"],"isLearner":true}}"#)
     );
     let version = r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0","quorate":"0.6.0"}"#;
     for (path, body) in [
         ("/version", version),
-        ("/members", members),
+        ("/members", &members),
         ("/health", r#"{"health":"true"}"#),
         ("/downgrade/enabled", "false"),
     ] {
@@ -43,14 +44,19 @@ async fn etcd_http_endpoints_share_the_port_with_grpc() {
         assert!(response.starts_with("HTTP/1.1 405 "), "{response}");
     }
     assert!(raw(&a.url, "GET /other").await.starts_with("HTTP/1.1 404 "));
-    a.requests.unhealthy.store(true, Ordering::Relaxed);
-    assert!(raw(&a.url, "GET /health").await.starts_with("HTTP/1.1 503 "));
+    let leaderless = Node::start(2).await;
+    assert!(
+        raw(&leaderless.url, "GET /health")
+            .await
+            .starts_with("HTTP/1.1 503 ")
+    );
 }
 
 /// Fault: a handler rejects a request by itself, and leaves no trace.
 #[tokio::test]
 async fn rejected_joins_and_web_pages_are_recorded() {
-    let (a, b) = (Node::start(1).await, Node::start(2).await);
+    let leader = Leader::start(1).await;
+    let (a, b) = (Node::serve(&leader.node).await, Node::start(2).await);
     let (sender, logged) = std::sync::mpsc::channel();
     for node in [&a, &b] {
         let sender = sender.clone();
@@ -58,8 +64,8 @@ async fn rejected_joins_and_web_pages_are_recorded() {
             .observe(move |it| sender.send(it.description).expect("a receiver"));
     }
     let response = peer::request_join(&Plain, None, &a.url, &peer::JoinRequest::Promote(7)).await;
-    assert!(matches!(response, Ok(peer::JoinResponse::Wait(reason)) if reason == "wrong token"));
-    assert!(logged.try_recv().expect("a record").contains("wrong token"));
+    assert!(matches!(response, Ok(peer::JoinResponse::Wait(reason)) if reason.contains("--target-voters")));
+    assert!(logged.try_recv().expect("a record").contains("--target-voters"));
     raw(&b.url, "GET /version HTTP/1.1\r\nOrigin: http://a\r\nX-Rest:").await;
     assert!(logged.try_recv().expect("a record").contains("web pages"));
 }
@@ -75,7 +81,8 @@ async fn grpc_needs_http2() {
 
 #[tokio::test]
 async fn members_and_versions_are_fetched_by_url() {
-    let a = Node::start(1).await;
+    let leader = Leader::start(1).await;
+    let (a, learner) = (Node::serve(&leader.node).await, leader.add_learner().await);
     let found = members_of(&Plain, &a.url).await.expect("members");
     assert_eq!(found.cluster, CLUSTER);
     let ids: Vec<_> = found
@@ -83,7 +90,7 @@ async fn members_and_versions_are_fetched_by_url() {
         .iter()
         .map(|member| (member.id, member.is_learner))
         .collect();
-    assert_eq!(ids, [(0x8e9e_05c5_2164_694d, false), (2, true)]);
+    assert_eq!(ids, [(1, false), (learner.0, true)]);
     assert_eq!(
         version_of(&Plain, &a.url).await.expect("version").quorate,
         "0.6.0"

@@ -179,7 +179,7 @@ async fn a_removed_member_is_notified() {
     a.connected(&b).await;
     b.connected(&a).await;
     // While its stream is open.
-    a.requests.removed.lock().expect("lock").insert(b.id);
+    a.raft.removed.lock().expect("lock").insert(b.id);
     a.peers.remove(b.id);
     b.send(&a, &["I am still here"]);
     tokio::time::timeout(TIMEOUT, b.peers.removed())

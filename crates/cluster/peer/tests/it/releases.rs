@@ -16,7 +16,7 @@ async fn until(mut condition: impl FnMut() -> bool) {
 }
 
 fn install(node: &Node, release: &'static str) {
-    *node.requests.release.lock().expect("lock") = Some(release);
+    *node.release.lock().expect("lock") = release;
 }
 
 /// Fault: an outdated peer takes part in Raft, or stays refused after its upgrade.

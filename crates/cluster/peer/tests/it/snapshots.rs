@@ -418,14 +418,15 @@ async fn a_snapshot_that_fails_its_verification_does_not_reach_raft() {
 
 #[tokio::test]
 async fn a_store_for_a_repair_is_fetched_or_refused_with_a_reason() {
-    use crate::util::CLUSTER;
+    use crate::util::{CLUSTER, Leader};
     use model::{ClusterId, MemberId};
-    let source = Node::start(1).await;
+    let leader = Leader::start(1).await;
+    let (source, learner) = (Node::serve(&leader.node).await, leader.add_learner().await.0);
     let dir = source.dir.path().join("fetched");
-    let fetch = async |cluster: ClusterId, member| {
+    let fetch = async |cluster: ClusterId, member, index_min| {
         let request = peer::StoreRequest {
             member: MemberId(member),
-            index_min: 77,
+            index_min,
             needs_new_entry: true,
         };
         peer::fetch_store(
@@ -438,17 +439,18 @@ async fn a_store_for_a_repair_is_fetched_or_refused_with_a_reason() {
         )
         .await
     };
-    let refusal = fetch(CLUSTER, 2).await.expect_err("no store").to_string();
-    assert!(
-        refusal.contains("index_min: 77, needs_new_entry: true"),
-        "{refusal}"
-    );
+    let refusal = fetch(CLUSTER, learner, 77)
+        .await
+        .expect_err("no store")
+        .to_string();
+    assert!(refusal.contains("77 is needed"), "{refusal}");
 
-    *source.requests.store.lock().expect("lock") =
-        Some(checkpoint(&source.dir.path().join("checkpoint"), &files()));
-    source.requests.removed.lock().expect("lock").insert(MemberId(3));
-    assert!(matches!(fetch(CLUSTER, 3).await, Err(peer::FetchError::Removed)));
-    let refusal = fetch(ClusterId(5), 2)
+    source.raft.removed.lock().expect("lock").insert(MemberId(3));
+    assert!(matches!(
+        fetch(CLUSTER, 3, 0).await,
+        Err(peer::FetchError::Removed)
+    ));
+    let refusal = fetch(ClusterId(5), learner, 0)
         .await
         .expect_err("another cluster")
         .to_string();
@@ -457,6 +459,15 @@ async fn a_store_for_a_repair_is_fetched_or_refused_with_a_reason() {
         "{refusal}"
     );
 
-    fetch(CLUSTER, 2).await.expect("a store");
-    assert!(read(&dir) == files());
+    let applied = leader.node.applied();
+    let bytes = fetch(CLUSTER, learner, 0).await.expect("a store");
+    assert!(
+        leader.node.applied() > applied,
+        "the copy must contain a new entry"
+    );
+    assert_eq!(
+        read(&dir).values().map(|file| file.len() as u64).sum::<u64>(),
+        bytes
+    );
+    assert_eq!(leader.node.verify_received_snapshot(&dir), Ok(()));
 }

@@ -5,18 +5,17 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use model::pb::etcdserverpb as pb;
-use model::{ClusterId, MemberId, Rejection};
+use model::{ClusterId, MemberId};
+use node::WeakHandle;
 use peer::{
-    BoxIo, Connector, Identity, Inbox, IncomingConnection, Options, Peers, Plain, Requests, Versions,
-    accept_tcp,
+    BoxIo, Connector, Identity, Inbox, IncomingConnection, LocalMember, Options, Peers, Plain, accept_tcp,
 };
 use raft_engine::StepError;
 use std::collections::HashSet;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -72,6 +71,7 @@ pub struct Received {
 #[derive(Default)]
 pub struct FakeRaft {
     received: watch::Sender<Received>,
+    pub removed: Mutex<HashSet<MemberId>>,
 }
 
 impl FakeRaft {
@@ -91,6 +91,17 @@ impl FakeRaft {
 }
 
 impl Inbox for FakeRaft {
+    fn is_removed(&self, id: MemberId) -> bool {
+        self.removed.lock().expect("lock").contains(&id)
+    }
+
+    fn verify_snapshot(&self, dir: &Path) -> Result<(), String> {
+        match dir.join("rotten").exists() {
+            true => Err("the snapshot is corrupt".to_owned()),
+            false => Ok(()),
+        }
+    }
+
     fn step_all(&self, messages: Vec<Bytes>) -> Result<(), StepError> {
         if messages.iter().any(|message| body(message) == "malformed") {
             return Err(StepError::Malformed("test"));
@@ -120,122 +131,6 @@ impl Inbox for FakeRaft {
     fn report_snapshot(&self, id: MemberId, ok: bool) {
         self.received
             .send_modify(|received| received.reports.push((id, ok)));
-    }
-}
-
-/// Request handler with fixed responses.
-#[derive(Default)]
-pub struct FakeRequests {
-    pub removed: Mutex<HashSet<MemberId>>,
-    pub unhealthy: AtomicBool,
-    /// The version of Quorate, if it is not 0.6.0.
-    pub release: Mutex<Option<&'static str>>,
-    /// The store for the next repair.
-    pub store: Mutex<Option<peer::Checkpoint>>,
-}
-
-#[tonic::async_trait]
-impl Requests for FakeRequests {
-    async fn join(&self, _: peer::JoinRequest, _: bool) -> Result<peer::JoinResponse, String> {
-        Err("wrong token".to_owned())
-    }
-
-    async fn keep_alives(&self, ids: Vec<i64>) -> Result<Vec<i64>, Rejection> {
-        match ids[0] {
-            404 => Err(Rejection::LeaseNotFound),
-            408 => std::future::pending().await,
-            _ => Ok(ids.into_iter().take_while(|id| *id != 404).collect()),
-        }
-    }
-
-    async fn time_to_live(
-        &self,
-        request: pb::LeaseTimeToLiveRequest,
-    ) -> Result<pb::LeaseTimeToLiveResponse, Rejection> {
-        let keys = if request.keys {
-            vec![Bytes::from_static(b"k")]
-        } else {
-            vec![]
-        };
-        Ok(pb::LeaseTimeToLiveResponse {
-            id: request.id,
-            ttl: 7,
-            granted_ttl: 60,
-            keys,
-            ..Default::default()
-        })
-    }
-
-    async fn promote(
-        &self,
-        request: pb::MemberPromoteRequest,
-    ) -> Result<pb::MemberPromoteResponse, Rejection> {
-        match request.id {
-            404 => Err(Rejection::MemberNotFound),
-            _ => Err(Rejection::LearnerNotReady),
-        }
-    }
-
-    async fn hash_kv(&self, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, Rejection> {
-        Ok(pb::HashKvResponse {
-            hash: 42,
-            hash_revision: request.revision,
-            ..Default::default()
-        })
-    }
-
-    fn verify_snapshot(&self, dir: &std::path::Path) -> Result<(), String> {
-        match dir.join("rotten").exists() {
-            true => Err("the snapshot is corrupt".to_owned()),
-            false => Ok(()),
-        }
-    }
-
-    async fn store_for_repair(&self, request: peer::StoreRequest) -> Result<peer::Checkpoint, String> {
-        self.store
-            .lock()
-            .expect("lock")
-            .take()
-            .ok_or(format!("no store for {request:?}"))
-    }
-
-    fn versions(&self) -> Versions {
-        Versions {
-            server: "3.7.1".to_owned(),
-            cluster: "3.7.0".to_owned(),
-            storage: "3.7.0".to_owned(),
-            quorate: self.release.lock().expect("lock").unwrap_or("0.6.0").to_owned(),
-        }
-    }
-
-    fn members(&self) -> Vec<pb::Member> {
-        vec![
-            pb::Member {
-                id: 0x8e9e_05c5_2164_694d,
-                name: "a".to_owned(),
-                peer_urls: vec!["http://a:2380".to_owned()],
-                client_urls: vec!["http://a:2379".to_owned()],
-                is_learner: false,
-            },
-            pb::Member {
-                id: 2,
-                peer_urls: vec!["http://b:2380".to_owned()],
-                is_learner: true,
-                ..Default::default()
-            },
-        ]
-    }
-
-    fn is_removed(&self, id: MemberId) -> bool {
-        self.removed.lock().expect("lock").contains(&id)
-    }
-
-    fn downgrade_enabled(&self) -> bool {
-        false
-    }
-
-    fn healthy(&self) -> bool {
-        !self.unhealthy.load(Ordering::Relaxed)
     }
 }
 
@@ -354,7 +249,9 @@ pub struct Node {
     pub url: String,
     pub peers: Peers,
     pub raft: Arc<FakeRaft>,
-    pub requests: Arc<FakeRequests>,
+    /// The version of Quorate that it reports.
+    pub release: Arc<Mutex<&'static str>>,
+    pub reports: Arc<peer::Reports>,
     pub network: Arc<Network>,
     pub dir: TempDir,
     pub rejections: Arc<::rejections::Rejections>,
@@ -371,6 +268,21 @@ impl Node {
         let network = Network::new();
         let connector = Arc::new(CuttableConnector(network.clone()));
         Self::start_with(cluster, id, url, accept_tcp(listener), connector, network)
+    }
+
+    /// Starts a member that passes requests to `node`.
+    pub async fn serve(node: &node::Handle) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
+        let url = format!("http://{}", listener.local_addr().expect("address"));
+        let ids = (CLUSTER, node.member_id().0);
+        Self::new(
+            ids,
+            url,
+            accept_tcp(listener),
+            Arc::new(Plain),
+            Network::new(),
+            node.weak(),
+        )
     }
 
     /// Starts a member that cannot connect to others.
@@ -395,11 +307,30 @@ impl Node {
         connector: Arc<dyn Connector>,
         network: Arc<Network>,
     ) -> Self {
+        Self::new(
+            (cluster, id),
+            url,
+            incoming,
+            connector,
+            network,
+            WeakHandle::default(),
+        )
+    }
+
+    fn new(
+        (cluster, id): (ClusterId, u64),
+        url: String,
+        incoming: BoxStream<'static, io::Result<IncomingConnection>>,
+        connector: Arc<dyn Connector>,
+        network: Arc<Network>,
+        node: WeakHandle,
+    ) -> Self {
         let id = MemberId(id);
         let dir = tempfile::tempdir().expect("tempdir");
         let rejections = Arc::default();
         let peers = Peers::new(Options {
             authenticator: None,
+            is_replica: false,
             identity: Identity {
                 cluster,
                 member: id,
@@ -418,16 +349,25 @@ impl Node {
         })
         .expect("peers");
         let raft = Arc::new(FakeRaft::default());
-        let requests = Arc::new(FakeRequests::default());
+        let release = Arc::new(Mutex::new("0.6.0"));
+        let installed = release.clone();
+        let reports = Arc::default();
+        let local = LocalMember {
+            node,
+            release: Box::new(move || *installed.lock().expect("lock")),
+            joins: None,
+            reports: Arc::clone(&reports),
+        };
         peers.attach(raft.clone());
-        let (serving, handler) = (peers.clone(), requests.clone());
-        tokio::spawn(async move { serving.serve(incoming, handler, std::future::pending()).await });
+        let (serving, local) = (peers.clone(), Arc::new(local));
+        tokio::spawn(async move { serving.serve(incoming, local, std::future::pending()).await });
         Self {
             id,
             url,
             peers,
             raft,
-            requests,
+            release,
+            reports,
             network,
             dir,
             rejections,
@@ -460,5 +400,50 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         self.peers.stop();
+    }
+}
+
+/// The node of a cluster with one member.
+pub struct Leader {
+    pub node: node::Handle,
+    _dir: TempDir,
+}
+
+impl Leader {
+    pub async fn start(id: u64) -> Leader {
+        let dir = tempfile::tempdir().expect("tempdir");
+        let bootstrap = node::Bootstrap::New {
+            member: MemberId(id),
+            cluster: CLUSTER,
+            members: vec![model::pb::etcdserverpb::Member {
+                id,
+                name: "one".to_owned(),
+                peer_urls: vec!["http://a:2380".to_owned()],
+                ..Default::default()
+            }],
+        };
+        let resources = node::Resources::for_tests(dir.path().to_owned(), bootstrap, Arc::new(node::NoPeers));
+        let node = node::Handle::start(node::Options::for_tests(), resources).expect("a node");
+        node.ready().await;
+        while node.cluster().version().is_none() {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+        Leader { node, _dir: dir }
+    }
+
+    /// Grants a lease whose TTL is 100 times its ID.
+    pub async fn grant(&self, id: i64) {
+        let request = model::pb::etcdserverpb::LeaseGrantRequest { id, ttl: id * 100 };
+        self.node
+            .lease_grant(request, &self.node.root())
+            .await
+            .expect("a lease");
+    }
+
+    /// Adds a learner that never starts.
+    pub async fn add_learner(&self) -> MemberId {
+        let (urls, root) = (vec!["http://b:2380".to_owned()], self.node.root());
+        let added = self.node.member_add(urls, true, &root).await.expect("a learner");
+        MemberId(added.member.expect("the learner").id)
     }
 }

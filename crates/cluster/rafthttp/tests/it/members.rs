@@ -2,6 +2,7 @@
 
 use crate::util::{FailingConnector, Node, append, entry, eventually, heartbeat, message, pair, request};
 use model::MemberId;
+use node::Peers as _;
 use peer::Plain;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -68,7 +69,7 @@ async fn the_program_of_a_member_can_change() {
                 Err(_) => tokio::time::sleep(Duration::from_millis(5)).await,
             }
         };
-        first.requests.quorate.store(runs_quorate, Ordering::SeqCst);
+        first.is_quorate.store(runs_quorate, Ordering::SeqCst);
         second = Node::start_with(2, listener, Arc::new(Plain), runs_quorate);
         second.add_peer(&first);
         eventually(|| {
@@ -88,7 +89,7 @@ async fn the_program_of_a_member_can_change() {
 #[tokio::test]
 async fn a_removed_member_learns_of_it() {
     let (a, b) = (Node::start(1).await, Node::start(2).await);
-    b.requests.removed.lock().expect("lock").insert(a.id);
+    b.raft.removed.lock().expect("lock").insert(a.id);
     a.add_peer(&b);
     tokio::time::timeout(Duration::from_secs(60), a.peers.removed())
         .await

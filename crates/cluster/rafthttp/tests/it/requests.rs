@@ -1,44 +1,42 @@
 //! Tests of the small requests between members.
 
-use crate::util::{FailingConnector, Node, heartbeat, pair};
+use crate::util::{FailingConnector, Leader, Node, connect, heartbeat, pair};
 use model::pb::etcdserverpb as pb;
-use model::{MemberId, Rejection};
-use peer::Error;
+use model::{LeaseId, MemberId, Rejection, Revision};
+use node::{Error, Peers as _};
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
+/// Returns a member that takes a leader for etcd, and the leader's transport.
+async fn follower_of(leader: &Leader) -> (Node, Node) {
+    connect(Node::start(1).await, Node::serve(&leader.node).await).await
+}
+
 #[tokio::test]
 async fn leases_are_renewed_and_found() {
-    let (a, b) = pair().await;
+    let leader = Leader::start(2).await;
+    let (a, b) = follower_of(&leader).await;
+    leader.grant(1).await;
+    leader.grant(3).await;
     // A lease that does not exist has a TTL of 0.
-    let ttls = a
-        .peers
-        .keep_alives(b.id, vec![1, 404, 3])
-        .await
-        .expect("response");
-    assert_eq!(ttls, [10, 0, 30]);
-    a.peers
-        .keep_alives(b.id, vec![500])
-        .await
-        .expect_err("not the leader");
-    let ttls = a
-        .peers
-        .keep_alives(b.id, vec![1, 500, 3])
-        .await
-        .expect("response");
-    assert_eq!(ttls, [10]);
-    for (id, ttl) in [(5, 7), (404, -1)] {
+    let ttls = a.peers.renew_leases(b.id, &[1, 404, 3].map(LeaseId)).await;
+    assert_eq!(ttls, Ok(vec![100, 0, 300]));
+    let renewed = b.peers.renew_leases(a.id, &[LeaseId(1)]).await;
+    renewed.expect_err("not the leader");
+    for (id, ttls) in [(3, 200..=301), (404, -1..=-1)] {
         let request = pb::LeaseTimeToLiveRequest { id, keys: true };
         let response = a.peers.time_to_live(b.id, request).await.expect("response");
-        assert_eq!((response.id, response.ttl), (id, ttl));
+        assert!(response.id == id && ttls.contains(&response.ttl), "{response:?}");
     }
 }
 
 /// The etcd that asks panics if the inner response has no header.
 #[tokio::test]
 async fn the_time_to_live_has_a_header() {
-    let (a, _b) = pair().await;
+    let leader = Leader::start(1).await;
+    leader.grant(5).await;
+    let a = Node::serve(&leader.node).await;
     let request = "POST /leases/internal HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 4\r\n\r\n\x0a\x02\x08\x05";
     let response = raw(&a.url, request.as_bytes()).await;
     let body = response
@@ -56,39 +54,45 @@ async fn the_time_to_live_has_a_header() {
 }
 
 #[tokio::test]
-async fn promotions_return_the_members_or_the_reason() {
-    let (a, b) = pair().await;
-    let members = a
-        .peers
-        .promote(b.id, MemberId(u64::MAX), None)
-        .await
-        .expect("promoted");
-    assert_eq!((members.len(), members[0].id), (1, u64::MAX));
+async fn promotions_return_the_reason() {
+    let leader = Leader::start(2).await;
+    let (a, b) = follower_of(&leader).await;
     for (id, expected) in [
-        (404, Rejection::MemberNotFound),
-        (1, Rejection::MemberNotLearner),
-        (2, Rejection::LearnerNotReady),
+        (MemberId(404), Rejection::MemberNotFound),
+        (b.id, Rejection::MemberNotLearner),
+        (leader.add_learner().await, Rejection::LearnerNotReady),
     ] {
-        let rejected = a.peers.promote(b.id, MemberId(id), None).await;
-        assert!(
-            matches!(rejected, Err(Error::Rejected(rejection)) if rejection == expected),
-            "{rejected:?}"
+        assert_eq!(
+            a.peers.promote(b.id, id, None).await,
+            Err(Error::Rejected(expected))
         );
     }
 }
 
 #[tokio::test]
+async fn promotions_return_the_members() {
+    let leader = Leader::start(2).await;
+    let (a, b) = follower_of(&leader).await;
+    let learner = leader.add_learner().await;
+    leader.pretend_caught_up(learner).await;
+    let members = a.peers.promote(b.id, learner, None).await.expect("promoted");
+    let listed = Vec::from_iter(members.iter().map(|member| (member.id, member.is_learner)));
+    assert_eq!(listed, [(2, false), (learner.0, false)]);
+}
+
+#[tokio::test]
 async fn hashes_are_exchanged() {
-    let (a, b) = pair().await;
-    let request = |revision| a.peers.hash_kv(b.id, pb::HashKvRequest { revision });
-    let hash = request(12).await.expect("hash");
-    assert_eq!((hash.hash, hash.hash_revision), (u32::MAX, 12));
-    assert_eq!(hash.header.expect("header").revision, 99);
-    let rejected = request(404).await;
-    assert!(
-        matches!(rejected, Err(Error::Rejected(Rejection::Compacted))),
-        "{rejected:?}"
+    let leader = Leader::start(2).await;
+    let (a, b) = follower_of(&leader).await;
+    let own = leader.node.hash_kv_unchecked(Revision(1)).await.expect("a hash");
+    let hash = a.peers.hash_kv(b.id, Revision(1)).await.expect("hash");
+    assert_eq!(
+        (hash.hash, hash.hash_revision, hash.compact_revision),
+        (own.hash, 1, own.compact_revision)
     );
+    assert_eq!(hash.header.expect("header").revision, 1);
+    let rejected = a.peers.hash_kv(b.id, Revision(404)).await;
+    assert_eq!(rejected, Err(Error::Rejected(Rejection::FutureRevision)));
 }
 
 async fn raw(url: &str, request: &[u8]) -> Vec<u8> {
@@ -164,7 +168,10 @@ async fn invalid_requests_are_rejected_without_consequences_for_the_sender() {
 /// etcd decides by the status and the text. The client of this crate also accepts other responses.
 #[tokio::test]
 async fn responses_have_the_status_and_text_that_etcd_expects() {
-    let node = Node::start(1).await;
+    let leader = Leader::start(1).await;
+    leader.grant(1).await;
+    let promote_learner = format!("POST /members/promote/{}", leader.add_learner().await.0);
+    let node = Node::serve(&leader.node).await;
     for (request, body, status, text) in [
         ("GET /raft/probing", &b""[..], 200, r#"{"OK":true,"Now":"#),
         ("POST /members/promote/404", b"", 404, "membership: ID not found"),
@@ -174,9 +181,9 @@ async fn responses_have_the_status_and_text_that_etcd_expects() {
             412,
             "membership: can only promote a learner member",
         ),
-        ("POST /members/promote/2", b"", 412, "in sync with leader"),
-        // Lease 5 with a TTL of 50.
-        ("POST /leases", b"\x08\x05", 200, "\x10\x05\x18\x32"),
+        (&promote_learner, b"", 412, "in sync with leader"),
+        // Lease 1 with a TTL of 100.
+        ("POST /leases", b"\x08\x01", 200, "\x10\x01\x18\x64"),
         // Lease 404.
         (
             "POST /leases/internal",

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use model::pb::etcdserverpb as pb;
-use model::{ClusterId, MemberId, Rejection};
-use peer::{BoxIo, Connector, Identity, Inbox, Options, Plain, Requests, Versions, accept_tcp};
+use model::{ClusterId, MemberId};
+use node::{Peers as _, WeakHandle};
+use peer::{BoxIo, Connector, Identity, Inbox, LocalMember, Options, Plain, accept_tcp};
 use raft_engine::StepError;
 use raft_engine::wire::{put_bytes, put_number};
 use rafthttp::message::Message;
@@ -93,6 +93,7 @@ pub struct Received {
 #[derive(Default)]
 pub struct FakeRaft {
     received: watch::Sender<Received>,
+    pub removed: Mutex<HashSet<MemberId>>,
 }
 
 impl FakeRaft {
@@ -107,6 +108,14 @@ impl FakeRaft {
 }
 
 impl Inbox for FakeRaft {
+    fn is_removed(&self, id: MemberId) -> bool {
+        self.removed.lock().expect("lock").contains(&id)
+    }
+
+    fn verify_snapshot(&self, _: &Path) -> Result<(), String> {
+        Ok(())
+    }
+
     fn step_all(&self, messages: Vec<Bytes>) -> Result<(), StepError> {
         // As the raft engine does: all of them or none.
         let decoded: Vec<Message> = messages
@@ -142,105 +151,13 @@ impl Inbox for FakeRaft {
     }
 }
 
-/// Request handler with fixed responses.
-#[derive(Default)]
-pub struct FakeRequests {
-    pub removed: Mutex<HashSet<MemberId>>,
-    /// Whether this member reports that it runs Quorate.
-    pub quorate: AtomicBool,
-}
-
-#[peer::async_trait]
-impl Requests for FakeRequests {
-    async fn keep_alives(&self, ids: Vec<i64>) -> Result<Vec<i64>, Rejection> {
-        match ids[0] {
-            500 => Err(Rejection::NotPrimaryLessor),
-            404 => Ok(vec![0]),
-            id => Ok(vec![id * 10]),
-        }
-    }
-
-    async fn time_to_live(
-        &self,
-        request: pb::LeaseTimeToLiveRequest,
-    ) -> Result<pb::LeaseTimeToLiveResponse, Rejection> {
-        Ok(pb::LeaseTimeToLiveResponse {
-            id: request.id,
-            ttl: if request.id == 404 { -1 } else { 7 },
-            granted_ttl: 60,
-            ..Default::default()
-        })
-    }
-
-    async fn promote(
-        &self,
-        request: pb::MemberPromoteRequest,
-    ) -> Result<pb::MemberPromoteResponse, Rejection> {
-        match request.id {
-            404 => Err(Rejection::MemberNotFound),
-            1 => Err(Rejection::MemberNotLearner),
-            2 => Err(Rejection::LearnerNotReady),
-            _ => Ok(pb::MemberPromoteResponse {
-                header: None,
-                members: self.members(),
-            }),
-        }
-    }
-
-    async fn hash_kv(&self, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, Rejection> {
-        match request.revision {
-            404 => Err(Rejection::Compacted),
-            revision => Ok(pb::HashKvResponse {
-                header: Some(pb::ResponseHeader {
-                    revision: 99,
-                    ..Default::default()
-                }),
-                hash: u32::MAX,
-                compact_revision: 0,
-                hash_revision: revision,
-            }),
-        }
-    }
-
-    fn versions(&self) -> Versions {
-        let is_quorate = self.quorate.load(Ordering::SeqCst);
-        Versions {
-            server: "3.7.1".to_owned(),
-            cluster: "3.7.0".to_owned(),
-            storage: "3.7.0".to_owned(),
-            quorate: if is_quorate { "0.6.0" } else { "" }.to_owned(),
-        }
-    }
-
-    fn members(&self) -> Vec<pb::Member> {
-        vec![pb::Member {
-            id: u64::MAX,
-            name: "a".to_owned(),
-            peer_urls: vec!["http://a:2380".to_owned()],
-            ..Default::default()
-        }]
-    }
-
-    fn is_removed(&self, id: MemberId) -> bool {
-        self.removed.lock().expect("lock").contains(&id)
-    }
-
-    fn downgrade_enabled(&self) -> bool {
-        false
-    }
-
-    fn healthy(&self) -> bool {
-        true
-    }
-}
-
 /// Conversion that only copies. The database begins with its index and term.
 pub struct FakeDatabases {
     pub bytes: usize,
 }
 
 impl Databases for FakeDatabases {
-    fn import(&self, database: &Path, dir: &Path) -> io::Result<(u64, u64)> {
+    fn import(&self, database: &Path, dir: &Path, _: &[u8], _: &[u8]) -> io::Result<(u64, u64)> {
         let content = std::fs::read(database)?;
         std::fs::create_dir(dir)?;
         std::fs::write(dir.join("store"), &content)?;
@@ -284,7 +201,8 @@ pub struct Node {
     pub url: String,
     pub peers: Peers,
     pub raft: Arc<FakeRaft>,
-    pub requests: Arc<FakeRequests>,
+    /// Whether this member reports that it runs Quorate.
+    pub is_quorate: Arc<AtomicBool>,
     pub dir: TempDir,
 }
 
@@ -301,11 +219,28 @@ impl Node {
         connector: Arc<dyn Connector>,
         is_quorate: bool,
     ) -> Self {
+        Self::new(id, listener, connector, is_quorate, WeakHandle::default())
+    }
+
+    /// Starts a member that counts as etcd, and passes requests to `node`.
+    pub async fn serve(node: &node::Handle) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
+        Self::new(node.member_id().0, listener, Arc::new(Plain), false, node.weak())
+    }
+
+    fn new(
+        id: u64,
+        listener: TcpListener,
+        connector: Arc<dyn Connector>,
+        is_quorate: bool,
+        node: WeakHandle,
+    ) -> Self {
         let id = MemberId(id);
         let url = format!("http://{}", listener.local_addr().expect("address"));
         let dir = tempfile::tempdir().expect("tempdir");
         let options = Options {
             authenticator: None,
+            is_replica: false,
             identity: Identity {
                 cluster: CLUSTER,
                 member: id,
@@ -328,20 +263,32 @@ impl Node {
         };
         let peers = Peers::new(options, Some(mixed)).expect("peers");
         let raft = Arc::new(FakeRaft::default());
-        let requests = Arc::new(FakeRequests::default());
-        requests.quorate.store(is_quorate, Ordering::SeqCst);
+        let is_quorate = Arc::new(AtomicBool::new(is_quorate));
+        let has_release = is_quorate.clone();
+        let local = LocalMember {
+            node,
+            release: Box::new(move || {
+                if has_release.load(Ordering::SeqCst) {
+                    "0.6.0"
+                } else {
+                    ""
+                }
+            }),
+            joins: None,
+            reports: Arc::default(),
+        };
         peers.attach(raft.clone());
-        let (serving, handler) = (peers.clone(), requests.clone());
+        let (serving, local) = (peers.clone(), Arc::new(local));
         tokio::spawn(async move {
             let incoming = accept_tcp(listener);
-            serving.serve(incoming, handler, std::future::pending()).await;
+            serving.serve(incoming, local, std::future::pending()).await;
         });
         Self {
             id,
             url,
             peers,
             raft,
-            requests,
+            is_quorate,
             dir,
         }
     }
@@ -380,10 +327,82 @@ impl Drop for Node {
 
 /// Starts two members that are connected and regard each other as etcd.
 pub async fn pair() -> (Node, Node) {
-    let (a, b) = (Node::start(1).await, Node::start(2).await);
+    connect(Node::start(1).await, Node::start(2).await).await
+}
+
+/// Connects two members.
+pub async fn connect(a: Node, b: Node) -> (Node, Node) {
     a.add_peer(&b);
     b.add_peer(&a);
     a.connected(&b).await;
     b.connected(&a).await;
     (a, b)
+}
+
+/// The node of a cluster with one member.
+pub struct Leader {
+    pub node: node::Handle,
+    _dir: TempDir,
+}
+
+impl Leader {
+    pub async fn start(id: u64) -> Leader {
+        let dir = tempfile::tempdir().expect("tempdir");
+        let bootstrap = node::Bootstrap::New {
+            member: MemberId(id),
+            cluster: CLUSTER,
+            members: vec![model::pb::etcdserverpb::Member {
+                id,
+                name: "one".to_owned(),
+                peer_urls: vec!["http://a:2380".to_owned()],
+                ..Default::default()
+            }],
+        };
+        let resources = node::Resources::for_tests(dir.path().to_owned(), bootstrap, Arc::new(node::NoPeers));
+        let node = node::Handle::start(node::Options::for_tests(), resources).expect("a node");
+        node.ready().await;
+        while node.cluster().version().is_none() {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+        Leader { node, _dir: dir }
+    }
+
+    /// Grants a lease whose TTL is 100 times its ID.
+    pub async fn grant(&self, id: i64) {
+        let request = model::pb::etcdserverpb::LeaseGrantRequest { id, ttl: id * 100 };
+        self.node
+            .lease_grant(request, &self.node.root())
+            .await
+            .expect("a lease");
+    }
+
+    /// Adds a learner that never starts.
+    pub async fn add_learner(&self) -> MemberId {
+        let (urls, root) = (vec!["http://b:2380".to_owned()], self.node.root());
+        let added = self.node.member_add(urls, true, &root).await.expect("a learner");
+        MemberId(added.member.expect("the learner").id)
+    }
+
+    /// Acknowledges the whole log in the name of a learner.
+    pub async fn pretend_caught_up(&self, learner: MemberId) {
+        const APPEND_RESPONSE: u64 = 4;
+        let (node, index) = (&self.node, self.node.applied().0);
+        let fields = [
+            (1, APPEND_RESPONSE),
+            (2, node.member_id().0),
+            (3, learner.0),
+            (4, node.term().0),
+            (6, index),
+        ];
+        eventually(|| {
+            let response = message(&fields, &[]).encoded().clone();
+            node.raft().step_all(vec![response]).expect("a valid message");
+            node.raft()
+                .status()
+                .peers
+                .iter()
+                .any(|peer| (peer.id, peer.matched) == (learner.0, index))
+        })
+        .await;
+    }
 }

@@ -200,7 +200,7 @@ pub struct NoPeers {
 }
 
 impl Peers for NoPeers {
-    fn keep_alive(&self, _: MemberId, _: LeaseId) -> BoxFuture<node::Result<i64>> {
+    fn renew_leases(&self, _: MemberId, _: &[LeaseId]) -> BoxFuture<node::Result<Vec<i64>>> {
         Box::pin(async { Err(model::Rejection::NoLeader.into()) })
     }
 

@@ -7,6 +7,9 @@ use compatibility::{Build, recorded};
 /// Commands that were removed on purpose, along with their flags.
 const WITHDRAWN: &[&str] = &["quorateutl setup member"];
 
+/// A peer call that 0.6 makes only after `LeaseKeepAlives` has failed with `UNIMPLEMENTED`.
+const WITHDRAWN_CALL: &str = "call quorate.peer.Peer/LeaseKeepAlive ";
+
 /// Items of each kind that no version has. Catches a probe that accepts everything.
 const INVENTED: &[&str] = &[
     "call etcdserverpb.KV/Invented one .etcdserverpb.PutRequest one .etcdserverpb.PutResponse",
@@ -50,6 +53,7 @@ async fn nothing_of_a_release_disappears() {
         .await
         .unwrap();
     let mut lost: Vec<_> = missing.difference(&invented).collect();
+    lost.retain(|item| !item.starts_with(WITHDRAWN_CALL));
     let changelog = std::fs::read_to_string(crate::repository().join("CHANGELOG.md")).unwrap();
     for command in WITHDRAWN {
         assert!(

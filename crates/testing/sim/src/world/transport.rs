@@ -136,7 +136,9 @@ pub const VERSION: &str = "3.7.1";
 pub async fn serve_peer(node: &Handle, request: PeerRequest) -> Result<PeerResponse> {
     Ok(match request {
         PeerRequest::HandOver(handover) => PeerResponse::Inherited(node.inherit_leases(&handover)),
-        PeerRequest::KeepAlive(lease) => PeerResponse::KeepAlive(node.keep_alive_as_leader(lease).await?),
+        PeerRequest::KeepAlive(lease) => {
+            PeerResponse::KeepAlive(node.keep_alives_as_leader(&[lease]).await?.iter().sum())
+        }
         PeerRequest::TimeToLive(request) => {
             PeerResponse::TimeToLive(node.time_to_live_as_leader(request).await?)
         }
@@ -284,11 +286,15 @@ impl Transport for SimTransport {
 }
 
 impl Peers for SimTransport {
-    fn keep_alive(&self, leader: MemberId, lease: LeaseId) -> BoxFuture<Result<i64>> {
-        let response = self.request(leader, PeerRequest::KeepAlive(lease));
+    /// Forwards only the first lease, so that the node has to ask again for the others.
+    fn renew_leases(&self, leader: MemberId, leases: &[LeaseId]) -> BoxFuture<Result<Vec<i64>>> {
+        let Some(lease) = leases.first() else {
+            return Box::pin(std::future::ready(Ok(Vec::new())));
+        };
+        let response = self.request(leader, PeerRequest::KeepAlive(*lease));
         Box::pin(async move {
             match response.await? {
-                PeerResponse::KeepAlive(ttl) => Ok(ttl),
+                PeerResponse::KeepAlive(ttl) => Ok(vec![ttl]),
                 _ => wrong_type(),
             }
         })
@@ -352,10 +358,6 @@ impl Peers for SimTransport {
                 _ => None,
             }
         })
-    }
-
-    fn store_format(&self, _member: MemberId) -> BoxFuture<Option<u8>> {
-        Box::pin(std::future::ready(Some(node::STORE_FORMAT)))
     }
 
     fn store_engine(&self, _member: MemberId) -> BoxFuture<Option<String>> {

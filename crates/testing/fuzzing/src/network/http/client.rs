@@ -1,14 +1,11 @@
 //! A cluster of one member behind a gateway.
 
-use bytes::Bytes;
 use gateway::{Accept, AllowedProtocols, Listener};
 use model::pb::etcdserverpb as pb;
-use model::{ClusterId, LeaseId, MemberId, Rejection};
-use node::{Bootstrap, BoxFuture, Handle, Peers};
-use raft_engine::{Checkpoint, Transport};
+use model::{ClusterId, MemberId};
+use node::{Bootstrap, Handle, NoPeers};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 use tokio::net::{UnixListener, UnixStream};
 
 /// Connects to the gateway. The first call starts it, and it runs until the process ends.
@@ -68,46 +65,4 @@ fn resources(data_dir: PathBuf, registry: prometheus::Registry) -> node::Resourc
         registry,
         ..node::Resources::for_tests(data_dir, bootstrap, Arc::new(NoPeers))
     }
-}
-
-/// Peers of a member that has none.
-struct NoPeers;
-
-impl Peers for NoPeers {
-    fn keep_alive(&self, _: MemberId, _: LeaseId) -> BoxFuture<node::Result<i64>> {
-        Box::pin(async { Err(Rejection::NoLeader.into()) })
-    }
-
-    fn time_to_live(
-        &self,
-        _: MemberId,
-        _: pb::LeaseTimeToLiveRequest,
-    ) -> BoxFuture<node::Result<pb::LeaseTimeToLiveResponse>> {
-        Box::pin(async { Err(Rejection::NoLeader.into()) })
-    }
-
-    fn promote(
-        &self,
-        _: MemberId,
-        _: MemberId,
-        _: Option<String>,
-    ) -> BoxFuture<node::Result<Vec<pb::Member>>> {
-        Box::pin(async { Err(Rejection::NoLeader.into()) })
-    }
-
-    fn version(&self, _: MemberId) -> BoxFuture<Option<String>> {
-        Box::pin(async { None })
-    }
-
-    fn connected_for(&self, _: MemberId) -> Option<Duration> {
-        None
-    }
-
-    fn members_changed(&self, _: &[pb::Member]) {}
-}
-
-impl Transport for NoPeers {
-    fn send(&self, _: u64, _: Vec<Bytes>) {}
-
-    fn send_snapshot(&self, _: u64, _: Bytes, _: Checkpoint) {}
 }

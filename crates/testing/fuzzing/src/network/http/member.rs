@@ -2,9 +2,8 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use model::pb::etcdserverpb as pb;
-use model::{ClusterId, MemberId, Rejection};
-use peer::{Identity, Inbox, IncomingConnection, Options, Plain, Requests, Versions};
+use model::{ClusterId, MemberId};
+use peer::{Identity, Inbox, IncomingConnection, LocalMember, Options, Plain};
 use raft_engine::{PeerMessage, StepError};
 use rafthttp::{Databases, Export, MixedOptions, Peers};
 use std::io;
@@ -30,6 +29,7 @@ fn start() -> Listener {
     let dir = crate::scratch::directory().keep();
     let options = Options {
         authenticator: None,
+        is_replica: false,
         identity: Identity {
             cluster: ClusterId(1),
             member: MemberId(1),
@@ -62,10 +62,15 @@ fn start() -> Listener {
         };
         Some((Ok(accepting), connections))
     });
+    // Without a node, all requests that need its state are rejected. Without a release, etcd's protocol is open to all.
+    let local = Arc::new(LocalMember {
+        node: node::WeakHandle::default(),
+        release: Box::new(|| ""),
+        joins: None,
+        reports: Arc::default(),
+    });
     tokio::spawn(async move {
-        peers
-            .serve(incoming.boxed(), Arc::new(Node), std::future::pending())
-            .await;
+        peers.serve(incoming.boxed(), local, std::future::pending()).await;
     });
     listener
 }
@@ -74,7 +79,7 @@ fn start() -> Listener {
 struct NoDatabases;
 
 impl Databases for NoDatabases {
-    fn import(&self, _: &Path, _: &Path) -> io::Result<(u64, u64)> {
+    fn import(&self, _: &Path, _: &Path, _: &[u8], _: &[u8]) -> io::Result<(u64, u64)> {
         Err(io::ErrorKind::InvalidData.into())
     }
 
@@ -87,6 +92,14 @@ impl Databases for NoDatabases {
 struct Raft;
 
 impl Inbox for Raft {
+    fn is_removed(&self, id: MemberId) -> bool {
+        id == MemberId(9)
+    }
+
+    fn verify_snapshot(&self, _: &Path) -> Result<(), String> {
+        Ok(())
+    }
+
     fn step_all(&self, messages: Vec<Bytes>) -> Result<(), StepError> {
         for message in messages {
             PeerMessage::decode(message).map_err(StepError::Malformed)?;
@@ -103,54 +116,4 @@ impl Inbox for Raft {
     fn report_unreachable(&self, _: MemberId) {}
 
     fn report_snapshot(&self, _: MemberId, _: bool) {}
-}
-
-/// Rejects all requests that need the state of a member.
-struct Node;
-
-#[peer::async_trait]
-impl Requests for Node {
-    async fn keep_alives(&self, _: Vec<i64>) -> Result<Vec<i64>, Rejection> {
-        Err(Rejection::NotLeader)
-    }
-
-    async fn time_to_live(
-        &self,
-        _: pb::LeaseTimeToLiveRequest,
-    ) -> Result<pb::LeaseTimeToLiveResponse, Rejection> {
-        Err(Rejection::NotLeader)
-    }
-
-    async fn promote(&self, _: pb::MemberPromoteRequest) -> Result<pb::MemberPromoteResponse, Rejection> {
-        Err(Rejection::NotLeader)
-    }
-
-    async fn hash_kv(&self, _: pb::HashKvRequest) -> Result<pb::HashKvResponse, Rejection> {
-        Err(Rejection::NotLeader)
-    }
-
-    fn versions(&self) -> Versions {
-        Versions {
-            server: "3.7.1".into(),
-            cluster: "3.7.0".into(),
-            storage: String::new(),
-            quorate: String::new(),
-        }
-    }
-
-    fn members(&self) -> Vec<pb::Member> {
-        Vec::new()
-    }
-
-    fn is_removed(&self, id: MemberId) -> bool {
-        id == MemberId(9)
-    }
-
-    fn downgrade_enabled(&self) -> bool {
-        false
-    }
-
-    fn healthy(&self) -> bool {
-        true
-    }
 }

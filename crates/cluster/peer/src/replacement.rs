@@ -1,12 +1,12 @@
 //! Automatic member replacement: the requests of running members. The crate `startup` has the start of a
 //! member with an empty data directory.
 
-use config::Config;
+use crate::{Authenticator, Connector, JoinRequest, JoinResponse, Successors, nonce_of, request_join};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use membership::ReplacementPolicy;
 use model::MemberId;
 use node::{Handle, MemberReplacer, WeakHandle};
-use peer::{Authenticator, Connector, JoinRequest, JoinResponse, Successors, nonce_of, request_join};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -29,30 +29,31 @@ pub struct JoinHandler {
 }
 
 impl JoinHandler {
-    /// Starts automatic replacement if it is configured. A learner also begins to ask for its promotion, unless it is
-    /// a replica.
+    /// Starts automatic replacement for the cluster with this `--initial-cluster-token`. A learner also begins to ask
+    /// for its promotion, unless it is a replica.
     pub fn start(
-        config: &Config,
         node: &Handle,
+        policy: ReplacementPolicy,
+        token: String,
         connector: Arc<dyn Connector>,
         own: Arc<Authenticator>,
-    ) -> Option<JoinHandler> {
-        let replacer = MemberReplacer::start(node, config.replacement?);
-        if !config.node.is_replica {
+    ) -> JoinHandler {
+        let replacer = MemberReplacer::start(node, policy);
+        if !node.serves_as_learner() {
             tokio::spawn(request_promotion(node.weak(), connector.clone(), own));
         }
-        Some(JoinHandler {
+        JoinHandler {
             replacer,
             successors: Mutex::default(),
             started: Instant::now(),
-            token: config.initial_cluster_token.clone(),
+            token,
             connector,
-        })
+        }
     }
 
     /// Handles a request to `node`. With `needs_proof`, a new process must be the successor of a member. The error says
     /// why the sender is rejected.
-    pub async fn handle(
+    pub(crate) async fn handle(
         &self,
         node: &Handle,
         request: JoinRequest,
