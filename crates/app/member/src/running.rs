@@ -207,7 +207,7 @@ impl Running {
         });
         let (server, (stop, stopped)) = (peers.clone(), oneshot::channel());
         let serving = async move { server.serve(incoming, local, async { drop(stopped.await) }).await };
-        node.start_verification();
+        node.maintenance().start_verification();
         Ok(Running {
             peer_server: (stop, tokio::spawn(serving)),
             followers,
@@ -303,21 +303,21 @@ impl Running {
             biased;
             () = node.ready() => {}
             never = self.serve_operators(config) => match never {},
-            () = node.stranded() => {
+            () = node.members().stranded() => {
                 warn!("this replica finds no leader; it serves only requests that need no quorum, such as `site promote`");
                 self.open(config);
                 node.ready().await;
             }
         }
         if config.features.is_enabled("InitialCorruptCheck")
-            && let Err(error) = node.check_initial_corruption().await
+            && let Err(error) = node.maintenance().check_initial_corruption().await
         {
             let what = "initial corruption check failed; to rebuild this member, run `quorateutl member set-aside`, \
                         remove it from the cluster and add it again, and start it with --initial-cluster-state=existing";
             return Err(failure(node, Fault::new(Cause::Damage, error), what));
         }
         crate::data::root_password::reset(config.data_dir.clone(), node).await;
-        node.start_corruption_checks();
+        node.maintenance().start_corruption_checks();
         Ok(())
     }
 
@@ -325,7 +325,7 @@ impl Running {
     async fn serve_operators(&mut self, config: &Config) -> Infallible {
         let node = self.node.clone();
         let is_stranded = || {
-            let status = node.status(&node.root()).unwrap_or_default();
+            let status = node.maintenance().status(&node.root()).unwrap_or_default();
             let has_replayed = status.raft_applied_index >= status.raft_index;
             status.leader == 0 && has_replayed && node.header().revision > 1
         };
@@ -351,7 +351,7 @@ impl Running {
 
     /// Begins to accept clients.
     fn open(&mut self, config: &Config) {
-        self.node.open_to_clients();
+        self.node.leases().open_to_clients();
         self.is_open.send_replace(true);
         self.accepts.send_replace(true);
         if self.gateway.is_none() {
@@ -466,7 +466,7 @@ async fn ended(config: &Config, node: &Handle, peers: &Peers, supervisor: &Super
             }
         },
         error = supervisor.failed() => from_start_error(error),
-        damage = node.needs_repair(), if config.auto_repair => Err(Corrupt(damage).into()),
+        damage = node.maintenance().needs_repair(), if config.auto_repair => Err(Corrupt(damage).into()),
         () = peers.removed() => from_start_error(startup::Error::Removed),
     }
 }
@@ -498,7 +498,7 @@ pub fn from_start_error(error: startup::Error) -> Ended {
 /// Returns the error of a node that has failed. It is [`Corrupt`] if the node knows of damage.
 fn failure(node: &Handle, error: Fault, what: &'static str) -> anyhow::Error {
     let error = anyhow::Error::from(error).context(what);
-    match node.damage() {
+    match node.maintenance().damage() {
         Some(damage) => error.context(Corrupt(damage)),
         None => error,
     }

@@ -1,6 +1,6 @@
 //! Errors of requests to a node.
 
-use model::Rejection;
+use model::{Rejection, Response};
 use startup::Fault;
 use thiserror::Error;
 
@@ -63,4 +63,10 @@ pub(crate) fn to_rejection(error: raft_engine::ProposeError) -> Rejection {
         raft_engine::ProposeError::TooLarge => Rejection::RequestTooLarge,
         _ => Rejection::Stopped,
     }
+}
+
+/// Reports a response whose type does not match the request, which is a bug.
+pub(crate) fn unexpected(response: &Response) -> Error {
+    tracing::error!(?response, "internal error: response type does not match request");
+    Error::Fault("internal error: response type does not match request".to_owned())
 }

@@ -42,12 +42,26 @@
 //! # Renewals: the leader
 //!
 //! The log says which leases exist, but not when they expire: members have different clocks. Only the leader has the
-//! deadlines, so other members forward renewals to it (`handle/leases.rs`). When a deadline passes, the leader proposes a
+//! deadlines, so other members forward renewals to it (`leases/requests.rs`). When a deadline passes, the leader proposes a
 //! revocation, which is an ordinary write. Three rules keep a lease from ending early:
 //!
 //! 1. A leader renews only within an eighth of an election timeout after a majority has confirmed it.
 //! 2. A new leader gives every lease its TTL and one election timeout, which covers all renewals by its predecessor.
 //! 3. A revocation is valid only in the term in which it was decided.
+//!
+//! # Parts
+//!
+//! | part | serves | owns |
+//! | --- | --- | --- |
+//! | [`Keys`] | ranges, transactions, compactions | nothing besides the store |
+//! | [`Leases`] | grants, renewals, expiry | batches of renewals, revocations that are not applied yet |
+//! | [`Members`] | membership changes, leadership transfers, sites | the change in progress, the lag of a replica |
+//! | [`Logins`] | passwords, tokens | the queue of password checks, the exchange of tokens |
+//! | [`Maintenance`] | status, alarms, hashes, snapshots | findings about damaged files and diverged members |
+//!
+//! Each part is a module whose state has only private fields. It works with that state and the common core (`state/core.rs`):
+//! the replicated state, proposals, read barriers and the clock. The core cannot reach a part, so no part reaches the state
+//! of another one.
 //!
 //! # Threads
 //!
@@ -70,11 +84,13 @@ mod capabilities;
 mod engine;
 mod error;
 mod handle;
-mod integrity;
 mod jobs;
+mod keys;
 mod leases;
 mod lifecycle;
 mod logins;
+mod maintenance;
+mod members;
 mod metrics;
 mod options;
 mod requests;
@@ -86,27 +102,31 @@ mod tasks;
 #[doc(hidden)]
 pub use engine::effects::FullStoreBug;
 pub use error::{Error, Result};
-pub use handle::keys::{CredentialsBug, KeyRead, NewestVersion};
-pub use handle::maintenance::SnapshotSource;
-pub use handle::members::MemberChange;
 pub use handle::pending_calls::{CallResult, PendingCalls, ReadPermit};
-#[doc(hidden)]
-pub use handle::pending_voters::PendingVoterBug;
 pub use handle::proposal::{EncodedRequest, Proposal};
 pub use handle::replacement::MemberReplacer;
-pub use handle::sites::{GuestBug, SiteBug, SiteError};
 pub use handle::{Handle, WeakHandle};
-pub use integrity::comparison::DataComparison;
-pub use integrity::hash_checks::CorruptionChecks;
-pub use integrity::{IntegrityBug, OverlapBug};
 #[doc(hidden)]
 pub use jobs::job::WakeupBug;
+pub use keys::{CredentialsBug, KeyRead, Keys, NewestVersion};
 pub use lease::Handover as LeaseHandover;
+pub use leases::Leases;
 #[doc(hidden)]
 pub use leases::checkpoints::LongLeaseBug;
 pub use lifecycle::backlog::StopBug;
 pub use lifecycle::lost_writes::RecoveryBug;
 pub use lifecycle::single_threaded::SingleThreadedNode;
+pub use logins::Logins;
+pub use maintenance::Maintenance;
+pub use maintenance::integrity::comparison::DataComparison;
+pub use maintenance::integrity::hash_checks::CorruptionChecks;
+pub use maintenance::integrity::{IntegrityBug, OverlapBug};
+pub use maintenance::requests::SnapshotSource;
+pub use members::Members;
+pub use members::changes::MemberChange;
+#[doc(hidden)]
+pub use members::pending_voters::PendingVoterBug;
+pub use members::sites::{GuestBug, SiteBug, SiteError};
 pub use options::environment::{Environment, SystemEnvironment};
 pub use options::log_archive::{AppliedEntry, LogArchive};
 pub use options::no_peers::NoPeers;

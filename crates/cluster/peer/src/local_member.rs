@@ -85,7 +85,7 @@ impl LocalMember {
     }
 
     pub(crate) fn store_engine(&self) -> Option<StoreEngine> {
-        let (name, key_bytes_max) = self.node.upgrade()?.store_engine();
+        let (name, key_bytes_max) = self.node.upgrade()?.maintenance().store_engine();
         Some(StoreEngine {
             name: name.to_owned(),
             key_bytes_max: key_bytes_max as u64,

@@ -209,7 +209,7 @@ fn check_cluster(shared: &Shared, request: &Request<Incoming>) -> Result<(), Ref
 
 async fn renew_lease(local: &LocalMember, body: Bytes) -> Outcome {
     let request = pb::LeaseKeepAliveRequest::decode(body).map_err(|_| invalid_request())?;
-    let renew = async |node: Handle| node.keep_alives_as_leader(&[LeaseId(request.id)]).await;
+    let renew = async |node: Handle| node.leases().renew_as_leader(&[LeaseId(request.id)]).await;
     let ttls = local.ask(renew).await.map_err(lease_error)?;
     match ttls.first().copied() {
         Some(ttl @ 1..) => {
@@ -229,7 +229,7 @@ async fn time_to_live(local: &LocalMember, body: Bytes) -> Outcome {
         .ok()
         .and_then(|request| request.time_to_live)
         .ok_or_else(invalid_request)?;
-    let find = async |node: Handle| node.time_to_live_as_leader(request).await;
+    let find = async |node: Handle| node.leases().time_to_live_as_leader(request).await;
     let mut found = local.ask(find).await.map_err(lease_error)?;
     if found.ttl < 0 {
         return Err(lease_error(Rejection::LeaseNotFound));
@@ -253,7 +253,11 @@ fn lease_error(rejection: Rejection) -> Refusal {
 
 async fn hash_kv(local: &LocalMember, body: &Bytes) -> Outcome {
     let request: HashRequest = serde_json::from_slice(body).map_err(|_| invalid_request())?;
-    let hash = async |node: Handle| node.hash_kv_unchecked(Revision(request.revision)).await;
+    let hash = async |node: Handle| {
+        node.maintenance()
+            .hash_kv_unchecked(Revision(request.revision))
+            .await
+    };
     let hash = local.ask(hash).await.map_err(|rejection| {
         // etcd compares the text without the prefix for clients.
         let reason = rejection.bare_message();
@@ -278,7 +282,7 @@ async fn promote(local: &LocalMember, id: &str) -> Outcome {
             format!("member {id:.20} not found in cluster"),
         )
     })?;
-    let promote = async |node: Handle| node.member_promote_as_leader(MemberId(id)).await;
+    let promote = async |node: Handle| node.members().promote_as_leader(MemberId(id)).await;
     match local.ask(promote).await {
         Ok(promoted) => Ok(response(StatusCode::OK, JSON, members_to_json(promoted.members))),
         Err(rejection) => {

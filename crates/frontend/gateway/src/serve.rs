@@ -97,6 +97,7 @@ pub async fn serve(
     let weak = Arc::downgrade(&shared);
     shared
         .node
+        .maintenance()
         .count_clients_with(move || weak.upgrade().map_or(0, |shared| shared.memory.connections()));
     let mut tasks = JoinSet::new();
     tasks.spawn(leader_loss::monitor(Arc::clone(&shared), leaderless_sender));

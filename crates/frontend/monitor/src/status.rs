@@ -71,7 +71,7 @@ async fn overview(
         problems: Vec::new(),
         keys: view.count(&KeyRange::all(), 0)? as i64,
         compact_revision: view.compacted().0.max(0),
-        leases: node.read_leases(|leases| leases.len()) as i64,
+        leases: node.leases().read(|leases| leases.len()) as i64,
         auth_enabled: node.auth().is_enabled(),
         time_ms: time_ms(),
         samples: Vec::new(),
@@ -168,7 +168,7 @@ pub(crate) async fn members(monitor: &Monitor, local: bool) -> Vec<MemberOvervie
 
 /// Returns whether this member has applied nearly all entries that it knows to be committed.
 pub(crate) fn is_current(monitor: &Monitor) -> bool {
-    let status = monitor.node.status(&monitor.node.root());
+    let status = monitor.node.maintenance().status(&monitor.node.root());
     status.is_ok_and(|status| status.raft_index <= status.raft_applied_index + CURRENT_LAG_MAX)
 }
 
@@ -214,9 +214,9 @@ pub(crate) fn with_disk(monitor: &Monitor, disk: Option<(i64, i64)>) -> MemberSt
     let node = &monitor.node;
     let options = &monitor.options;
     // Fails only for callers without permission.
-    let status = node.status(&node.root()).unwrap_or_default();
+    let status = node.maintenance().status(&node.root()).unwrap_or_default();
     let (disk_free_bytes, disk_total_bytes) = disk.unwrap_or_default();
-    let findings = node.findings();
+    let findings = node.maintenance().findings();
     let mut member = MemberStatus {
         version: status.version,
         quorate_version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -238,13 +238,13 @@ pub(crate) fn with_disk(monitor: &Monitor, disk: Option<(i64, i64)>) -> MemberSt
         uptime_us: monitor.options.started.elapsed().as_micros() as i64,
         calls: monitor.frontend.calls(),
         leadership: node.leadership(),
-        replica_lag_us: node.replica_lag().map(|lag| lag.as_micros() as i64),
+        replica_lag_us: node.members().replica_lag().map(|lag| lag.as_micros() as i64),
         faults: faults(&findings),
         ..Default::default()
     };
     add_recorded(monitor, &mut member);
     // The recorded metrics are seconds old, and after a start they would deny that there is a backup.
-    if let Some((revision, time)) = node.backup_restorable() {
+    if let Some((revision, time)) = node.maintenance().backup_restorable() {
         let backup = member.backup.get_or_insert_default();
         (backup.restorable_revision, backup.restorable_ms) = (revision.0, 1000 * time.as_secs() as i64);
     }

@@ -86,7 +86,9 @@ impl archive::Member for NodeSource {
     fn snapshot(&self) -> BoxFuture<'_, Result<Snapshot, String>> {
         Box::pin(async {
             let node = self.0.clone();
-            let task = self.1.spawn(async move { node.snapshot_for_archive().await });
+            let task = self
+                .1
+                .spawn(async move { node.maintenance().snapshot_for_archive().await });
             let source = task.await.map_err(|error| error.to_string())?;
             source.map(snapshot).map_err(|error| error.to_string())
         })
@@ -128,7 +130,7 @@ impl archive::Member for NodeSource {
     }
 
     fn snapshot_bytes(&self) -> u64 {
-        let status = self.0.status(&self.0.root());
+        let status = self.0.maintenance().status(&self.0.root());
         status.map_or(0, |status| status.db_size.max(0) as u64)
     }
 

@@ -118,7 +118,7 @@ pub async fn serve(node: &Handle, call: Call, caller: &Caller) -> Result<CallRes
     Ok(match call {
         Call::Range(request) => {
             validate::range(&request)?;
-            CallResponse::Range(node.range(request, caller).await?)
+            CallResponse::Range(node.keys().range(request, caller).await?)
         }
         Call::Put(request) => {
             validate::put(&request)?;
@@ -136,37 +136,39 @@ pub async fn serve(node: &Handle, call: Call, caller: &Caller) -> Result<CallRes
         }
         Call::Txn(request) => {
             validate::txn(&request, validate::TXN_OPS_MAX)?;
-            CallResponse::Txn(node.txn(request, caller).await?)
+            CallResponse::Txn(node.keys().txn(request, caller).await?)
         }
         Call::Compact(request) => {
-            let response = node.compact(request, caller).await?;
+            let response = node.keys().compact(request, caller).await?;
             CallResponse::Compact(response.header.map_or(0, |header| header.revision))
         }
         Call::Grant(request) => {
-            let response = node.lease_grant(request, caller).await?;
+            let response = node.leases().grant(request, caller).await?;
             CallResponse::Grant(response.id, response.ttl)
         }
         Call::Revoke(id) => {
-            let response = node.lease_revoke(id, caller).await?;
+            let response = node.leases().revoke(id, caller).await?;
             CallResponse::Revoke(response.header.map_or(0, |header| header.revision))
         }
-        Call::KeepAlive(id) => CallResponse::KeepAlive(node.keep_alive(id, caller).await?),
-        Call::TimeToLive(request) => CallResponse::TimeToLive(node.time_to_live(request, caller).await?),
+        Call::KeepAlive(id) => CallResponse::KeepAlive(node.leases().renew_one(id, caller).await?),
+        Call::TimeToLive(request) => {
+            CallResponse::TimeToLive(node.leases().time_to_live(request, caller).await?)
+        }
         Call::MemberAdd { url, learner } => {
-            let change = node.member_add(vec![url], learner, caller).await?;
+            let change = node.members().add(vec![url], learner, caller).await?;
             CallResponse::Members(change.member, change.members)
         }
         Call::MemberRemove(id) => {
-            let change = node.member_remove(id, caller).await?;
+            let change = node.members().remove(id, caller).await?;
             CallResponse::Members(change.member, change.members)
         }
         Call::MemberPromote(id) => {
-            let change = node.member_promote(id, caller, None).await?;
+            let change = node.members().promote(id, caller, None).await?;
             CallResponse::Members(change.member, change.members)
         }
-        Call::MemberList => CallResponse::Members(None, node.members(true, caller).await?),
+        Call::MemberList => CallResponse::Members(None, node.members().list(true, caller).await?),
         Call::MoveLeader(id) => {
-            node.move_leader(id, caller).await?;
+            node.members().move_leader(id, caller).await?;
             CallResponse::Ok
         }
         Call::SwitchSite(voters) => {
@@ -174,7 +176,7 @@ pub async fn serve(node: &Handle, call: Call, caller: &Caller) -> Result<CallRes
             CallResponse::Ok
         }
         Call::Manage(Request::Alarm(request)) => {
-            node.alarm(request, caller).await?;
+            node.maintenance().alarm(request, caller).await?;
             CallResponse::Ok
         }
         Call::Manage(request) => {
@@ -188,7 +190,7 @@ pub async fn serve(node: &Handle, call: Call, caller: &Caller) -> Result<CallRes
 pub async fn switch_site(node: &Handle, voters: Vec<u64>, caller: &Caller) -> node::Result<bool> {
     let mut request = model::pb::quorate::sites::v1::SwitchRequest::default();
     request.voters = voters;
-    match node.switch_site(&request, caller).await {
+    match node.members().switch_site(&request, caller).await {
         Ok(response) => Ok(response.steps.is_empty()),
         Err(node::SiteError::Failed(error)) => Err(error),
         Err(refusal) => Err(Error::Fault(refusal.to_string())),

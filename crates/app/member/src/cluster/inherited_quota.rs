@@ -47,7 +47,7 @@ pub async fn follow(config: Config, node: Handle) {
             update(&config, &node).await;
         }
         tokio::time::sleep(INTERVAL).await;
-        let status = node.status(&node.root()).unwrap_or_default();
+        let status = node.maintenance().status(&node.root()).unwrap_or_default();
         is_due = status.db_size_quota > 0 && status.db_size > status.db_size_quota / 4 * 3;
     }
 }
@@ -68,7 +68,7 @@ async fn update(config: &Config, node: &Handle) {
     if let Err(error) = stored.unwrap_or_else(|error| Err(error.into())) {
         warn!(%error, "cannot store the quota of the voters; set --quota-backend-bytes before this replica votes");
     }
-    node.inherit_quota(space.quota);
+    node.maintenance().inherit_quota(space.quota);
 }
 
 fn store(path: &Path, quota: Option<u64>) -> io::Result<()> {

@@ -48,7 +48,9 @@ pub async fn follow(node: WeakHandle, peers: Peers) {
             .min()
             .unwrap_or(u64::MAX);
         match node.upgrade() {
-            Some(node) => node.limit_key_bytes(usize::try_from(limit).unwrap_or(usize::MAX)),
+            Some(node) => node
+                .maintenance()
+                .limit_key_bytes(usize::try_from(limit).unwrap_or(usize::MAX)),
             None => return,
         }
         let pause = if is_settled { INTERVAL } else { RETRY_INTERVAL };

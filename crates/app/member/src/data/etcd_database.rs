@@ -50,7 +50,11 @@ impl Databases for Converter {
         let node = self.node.get().and_then(WeakHandle::upgrade);
         Box::pin(async move {
             let node = node.ok_or_else(|| io::Error::other("the node is not running"))?;
-            let source = node.snapshot(&node.root()).await.map_err(io::Error::other)?;
+            let source = node
+                .maintenance()
+                .snapshot(&node.root())
+                .await
+                .map_err(io::Error::other)?;
             let layout = tokio::task::spawn_blocking(move || {
                 let layout = backup::compute_layout(&backup_source(&source));
                 layout.map(|layout| (source, layout)).map_err(io::Error::other)

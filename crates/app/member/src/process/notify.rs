@@ -161,7 +161,7 @@ async fn read(node: &node::Handle) -> anyhow::Result<()> {
         serializable: true,
         ..RangeRequest::default()
     };
-    let read = node.range(request, &node.root()).await;
+    let read = node.keys().range(request, &node.root()).await;
     read.map(drop).context("serializable read")
 }
 

@@ -2,9 +2,12 @@
 
 use crate::AppliedEntry;
 use crate::jobs::job::{SOON, WakeupBug};
+use crate::leases::LeaseState;
+use crate::logins::LoginState;
 use crate::requests::completion::{Completion, CompletionBatch};
 use crate::requests::pending::PendingRequest;
 use crate::requests::waiter::RequestResult;
+use crate::state::inner::Parts;
 use crate::state::shared::Shared;
 use apply::{ApplyResult, ApplyStats};
 use membership::Cluster;
@@ -122,13 +125,17 @@ impl MemberList {
 /// Carries out effects on the apply thread. Nothing here blocks or proposes: longer work is left to background jobs.
 pub(crate) struct EffectRunner {
     node: Arc<Shared>,
+    leases: Arc<LeaseState>,
+    logins: Arc<LoginState>,
     completions: CompletionBatch,
 }
 
 impl EffectRunner {
-    pub fn new(node: Arc<Shared>) -> EffectRunner {
+    pub fn new(node: Arc<Shared>, parts: &Parts) -> EffectRunner {
         EffectRunner {
             node,
+            leases: parts.leases.clone(),
+            logins: parts.logins.clone(),
             completions: CompletionBatch::default(),
         }
     }
@@ -194,10 +201,7 @@ impl EffectRunner {
             }
         }
         if permissions {
-            // Authentication may have been enabled.
-            if let Some(exchange) = &node.token_exchange {
-                exchange.wanted.notify_one();
-            }
+            self.logins.on_permission_change();
             node.wakeups.watch.wake();
             node.wakeups.flush.wake();
         }
@@ -248,7 +252,7 @@ impl EffectRunner {
         if has_checkpoints && self.node.resources.peers.has_etcd_members() {
             lessor.lock().suspect_etcd();
         } else if has_checkpoints && member_started {
-            self.node.notifiers.lease_checkpoint.notify_one();
+            self.leases.request_checkpoint();
         }
         if !keys_changed {
             return;

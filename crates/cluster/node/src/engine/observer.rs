@@ -1,5 +1,6 @@
 //! Receives the events of the raft engine and updates leadership state and metrics.
 
+use crate::leases::LeaseState;
 use crate::requests::traces::EntryTraces;
 use crate::state::shared::Shared;
 use bytes::Bytes;
@@ -14,13 +15,15 @@ const SLOW_SYNC: Duration = Duration::from_secs(1);
 /// Observer of the engine. Weak, because the transport in the node's options holds a handle of the engine.
 pub(crate) struct RaftObserver {
     node: Weak<Shared>,
+    leases: Arc<LeaseState>,
     traces: Option<Arc<EntryTraces>>,
 }
 
 impl RaftObserver {
-    pub fn new(node: &Arc<Shared>) -> RaftObserver {
+    pub fn new(node: &Arc<Shared>, leases: Arc<LeaseState>) -> RaftObserver {
         RaftObserver {
             node: Arc::downgrade(node),
+            leases,
             traces: node.entry_traces.clone(),
         }
     }
@@ -138,13 +141,13 @@ impl Observer for RaftObserver {
     }
 
     fn handed_out(&self, entries: &[wal::Entry]) {
-        self.with(|node| node.revocations.add(entries, node.applied_index.get().0));
+        self.with(|node| self.leases.on_committed(entries, node.applied_index.get().0));
     }
 
     fn granted(&self, entry: &wal::Entry) {
         self.with(|node| {
             node.metrics.entries_granted.inc();
-            node.revocations.add_granted(entry, node.applied_index.get().0);
+            self.leases.on_granted(entry, node.applied_index.get().0);
         });
     }
 

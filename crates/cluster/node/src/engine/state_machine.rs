@@ -1,8 +1,11 @@
 //! The state machine driven by the raft engine: applies batches of committed entries and returns their effects.
 
 use super::effects::{EffectRunner, Effects, MemberList};
+use crate::logins::LoginState;
+use crate::maintenance::integrity::Integrity;
 use crate::requests::traces::AppliedRequest;
 use crate::state::failing_work::Work;
+use crate::state::inner::Parts;
 use crate::state::shared::Shared;
 use crate::store::data_dir::DataDir;
 use crate::{AppliedEntry, StopBug};
@@ -32,6 +35,8 @@ type DecodedEntry = Result<Option<Command>, apply::Error>;
 /// Replicated state of this member. Owned by the engine's apply thread.
 pub(crate) struct NodeStateMachine {
     node: Arc<Shared>,
+    logins: Arc<LoginState>,
+    integrity: Arc<Integrity>,
     machine: apply::StateMachine,
     data_dir: DataDir,
     /// Index and term of the last entry that the log had at the start.
@@ -50,6 +55,7 @@ pub(crate) struct NodeStateMachine {
 impl NodeStateMachine {
     pub fn new(
         node: Arc<Shared>,
+        parts: &Parts,
         machine: apply::StateMachine,
         data_dir: DataDir,
         recovered: (u64, u64),
@@ -59,7 +65,9 @@ impl NodeStateMachine {
         node.store.set_durable(applied);
         node.applied_index.advance(applied);
         let state_machine = NodeStateMachine {
-            effect_runner: EffectRunner::new(node.clone()),
+            logins: parts.logins.clone(),
+            integrity: parts.maintenance.integrity().clone(),
+            effect_runner: EffectRunner::new(node.clone(), parts),
             effects: Effects::default(),
             traced: Vec::new(),
             held: None,
@@ -107,7 +115,7 @@ impl NodeStateMachine {
         let is_replayed = index.0 <= self.recovered.0 && term.0 <= self.recovered.1;
         // A member that shares its tokens judges such a login by the ones that it has saved.
         if is_replayed
-            && self.node.token_exchange.is_none()
+            && !self.logins.shares_tokens()
             && let Request::Authenticate(login) = &mut command.request
         {
             login.simple_token.clear();
@@ -118,7 +126,7 @@ impl NodeStateMachine {
         if commit_alone {
             self.commit_and_publish()?;
         }
-        let caller = if self.node.repeat_if_overtaken(&command) {
+        let caller = if self.logins.repeat_if_overtaken(&self.node, &command) {
             None
         } else {
             self.node.requests.take(command.id)
@@ -137,17 +145,15 @@ impl NodeStateMachine {
                 started,
             });
         }
-        self.node.note_announcement(&command.request);
+        self.integrity.note_announcement(&command.request);
         let client = match &caller {
             Some(caller) => Client::Waits(caller.memory.as_deref()),
             None => Client::None,
         };
         let before = self.machine.revision();
         let mut applied = self.machine.apply(index, term, &command, client)?;
-        if let (Request::Authenticate(_), None, Some(exchange)) =
-            (&command.request, &caller, &self.node.token_exchange)
-        {
-            exchange.sharing.note_login(index, started);
+        if let (Request::Authenticate(_), None) = (&command.request, &caller) {
+            self.logins.on_login_elsewhere(index, started);
         }
         if applied.result.is_ok() {
             let created = Some(self.machine.revision()).filter(|revision| *revision > before);
@@ -485,7 +491,7 @@ impl StateMachine for NodeStateMachine {
 
     fn checkpoint(&mut self, dir: &Path) -> Result<(), MachineError> {
         let _timer = self.node.metrics.backend_snapshot.start_timer();
-        let result = self.node.checkpoint(&self.node.store.backend(), dir);
+        let result = self.integrity.checkpoint(&self.node.store.backend(), dir);
         let failure = result
             .as_ref()
             .err()
@@ -519,11 +525,7 @@ impl StateMachine for NodeStateMachine {
         self.node.ledger.lock().snapshot_installed();
         self.node.store.replace(backend, old);
         self.node.store.set_durable(snapshot.index);
-        self.node
-            .integrity
-            .turns
-            .lock()
-            .on_other(None, self.node.clock.now());
+        self.integrity.note_snapshot();
         self.node.hub.on_snapshot_installed();
         self.node.applied_index.advance(snapshot.index);
         self.effect_runner.announce(self.members());

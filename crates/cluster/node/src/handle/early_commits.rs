@@ -7,27 +7,38 @@
 //! timeout. A status request waits for up to two heartbeat intervals.
 
 use super::Handle;
+use crate::state::core::Core;
 use raft_engine::DelayBug;
 use seeded_bugs::seeded_bug;
 
+impl Core {
+    #[seeded_bug(DelayBug::LeaderStaysBehind, return false)]
+    pub(crate) fn is_behind_followers(&self) -> bool {
+        self.engine.granted() > self.applied_index.get().0
+    }
+
+    pub(crate) async fn catch_up_with_followers(&self) -> bool {
+        if !self.is_behind_followers() {
+            return true;
+        }
+        let applied = self.wait_applied(self.engine.granted());
+        matches!(
+            tokio::time::timeout(self.options.election_timeout, applied).await,
+            Ok(Ok(()))
+        )
+    }
+}
+
 impl Handle {
     /// Returns whether this member leads, and a follower may have acknowledged a write that is not applied here.
-    #[seeded_bug(DelayBug::LeaderStaysBehind, return false)]
     pub fn is_behind_followers(&self) -> bool {
-        self.node.engine.granted() > self.applied().0
+        self.node.is_behind_followers()
     }
 
     /// Waits until a leader has applied what its followers may have acknowledged, which takes up to one round trip. Returns
     /// false if that has not happened within an election timeout.
     pub async fn catch_up_with_followers(&self) -> bool {
-        if !self.is_behind_followers() {
-            return true;
-        }
-        let applied = self.node.wait_applied(self.node.engine.granted());
-        matches!(
-            tokio::time::timeout(self.election_timeout(), applied).await,
-            Ok(Ok(()))
-        )
+        self.node.catch_up_with_followers().await
     }
 
     /// Like [`Handle::catch_up_with_followers`], but gives up after two heartbeat intervals. For the status, by which

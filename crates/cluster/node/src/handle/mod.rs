@@ -1,25 +1,16 @@
 //! The interface of a node that the gateway uses.
 
 mod attribution;
-mod authentication;
 mod early_commits;
-mod findings;
-pub(crate) mod keys;
-mod leases;
-pub(crate) mod maintenance;
-pub(crate) mod members;
 pub(crate) mod pending_calls;
-pub(crate) mod pending_voters;
 pub(crate) mod proposal;
 pub(crate) mod replacement;
-pub(crate) mod sites;
 mod stages;
 mod supervised;
-mod txn_limit;
 
 use crate::lifecycle::Stop;
 use crate::state::inner::NodeInner;
-use crate::{Caller, Error, Result};
+use crate::{Caller, Error, Keys, Leases, Logins, Maintenance, Members, Result};
 use ::watch::Hub;
 use apply::Alarms;
 use auth::{AuthSnapshot, Tokens};
@@ -28,7 +19,7 @@ use lease::Lessor;
 use membership::Cluster;
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, LogIndex, MemberId, Term};
-use mvcc::{Read, View};
+use mvcc::View;
 use parking_lot::Mutex;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -36,6 +27,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Handle to a running node. Cheap to clone. Dropping all handles does not stop the node: [`Handle::stop`] does.
+///
+/// The handle itself has the lifecycle, proposals and the replicated state. Everything else belongs to one of five parts:
+/// [`keys`](Handle::keys), [`leases`](Handle::leases), [`members`](Handle::members), [`logins`](Handle::logins) and
+/// [`maintenance`](Handle::maintenance).
 ///
 /// Responses are complete except for their headers, of which only `revision` is set if the request has one;
 /// [`Handle::header`] returns the rest. Requests must have passed [`apply::validate`].
@@ -49,6 +44,31 @@ pub struct Handle {
 }
 
 impl Handle {
+    /// Returns the part that reads keys and runs transactions.
+    pub fn keys(&self) -> Keys<'_> {
+        Keys::new(&self.node)
+    }
+
+    /// Returns the part that grants and renews leases.
+    pub fn leases(&self) -> Leases<'_> {
+        Leases::new(&self.node, &self.node.parts.leases)
+    }
+
+    /// Returns the part that changes the members.
+    pub fn members(&self) -> Members<'_> {
+        Members::new(&self.node, &self.node.parts.members)
+    }
+
+    /// Returns the part that checks passwords and tokens.
+    pub fn logins(&self) -> Logins<'_> {
+        Logins::new(&self.node, &self.node.parts.logins)
+    }
+
+    /// Returns the part that reports on this member and verifies its data.
+    pub fn maintenance(&self) -> Maintenance<'_> {
+        Maintenance::new(&self.node, &self.node.parts.maintenance)
+    }
+
     /// Batches the proposals and results of the current thread, so that one wake-up serves all its requests. The
     /// thread's runtime must be single-threaded. Never resolves: drop the future to stop.
     pub async fn run_completion_queue(&self) {
@@ -102,12 +122,7 @@ impl Handle {
 
     /// Returns cluster and member id, current revision and raft term.
     pub fn header(&self) -> pb::ResponseHeader {
-        pb::ResponseHeader {
-            cluster_id: self.node.cluster.0,
-            member_id: self.node.member.0,
-            revision: self.node.state.store.view().revision().0,
-            raft_term: self.term().0,
-        }
+        self.node.header()
     }
 
     /// Returns the id of this member.
@@ -163,7 +178,7 @@ impl Handle {
     }
 
     /// Subscribes to whether this member is so far behind the leader that its clients should use another one. The same
-    /// holds while its settings do not fit the cluster, which [`Handle::status`] explains.
+    /// holds while its settings do not fit the cluster, which [`Maintenance::status`] explains.
     pub fn lag_watch(&self) -> watch::Receiver<bool> {
         self.node.leadership.lagging.subscribe()
     }
@@ -192,6 +207,21 @@ impl Handle {
     /// Returns whether this member is a learner, which does not vote. A [replica](Self::is_replica) is one too.
     pub fn is_learner(&self) -> bool {
         self.node.is_learner()
+    }
+
+    /// Returns whether this member is a replica, or would be one if it did not vote.
+    pub fn serves_as_learner(&self) -> bool {
+        self.node.serves_as_learner()
+    }
+
+    /// Returns whether this member is a learner that serves the whole API.
+    pub fn is_replica(&self) -> bool {
+        self.node.is_replica()
+    }
+
+    /// Returns whether this member serves the whole API. Any other serves only its local state, logins and the member list.
+    pub fn is_voter_or_replica(&self) -> bool {
+        self.node.require_voter_or_replica().is_ok()
     }
 
     /// Waits until the WAL write in progress has completed. Reads continue while the WAL's disk is stalled, so they
@@ -241,7 +271,7 @@ impl Handle {
 
     /// Returns the cluster version such as `3.7.0`; `None` while undecided.
     pub fn cluster_version(&self) -> Option<String> {
-        Some(self.node.state.cluster().version()?.to_string())
+        self.node.cluster_version()
     }
 
     /// Returns the storage version such as `3.7.0`; `None` while undecided. The file format does not depend on it, so
@@ -265,7 +295,7 @@ impl Handle {
         self.node.state.auth()
     }
 
-    /// Returns the tokens known to this member. Use [`Handle::identify`] to verify one.
+    /// Returns the tokens known to this member. Use [`Logins::identify`] to verify one.
     pub fn tokens(&self) -> &Arc<Tokens> {
         &self.node.resources.tokens
     }
@@ -283,12 +313,6 @@ impl Handle {
     /// Returns the watch hub of this member.
     pub fn watch_hub(&self) -> &Hub {
         &self.node.hub
-    }
-
-    /// Reads the leases. The apply thread waits meanwhile, so `read` must be brief.
-    #[doc(hidden)]
-    pub fn read_leases<T>(&self, read: impl FnOnce(&Lessor) -> T) -> T {
-        read(&self.node.state.lessor.lock())
     }
 
     /// Returns the lessor, which is shared with the apply thread: hold the lock briefly. A change through it bypasses the

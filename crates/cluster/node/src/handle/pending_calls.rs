@@ -53,7 +53,7 @@ pub enum CallResult<P, R> {
     Confirmed(R, Result<ReadPermit>),
 }
 
-/// Permits one read: its barrier has passed, or it needs none. See [`Handle::range_now`].
+/// Permits one read: its barrier has passed, or it needs none. See [`Keys::range_now`](crate::Keys::range_now).
 pub struct ReadPermit {
     /// When the request began.
     pub(crate) started: Duration,

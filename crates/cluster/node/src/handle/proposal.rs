@@ -1,12 +1,12 @@
-//! Requests that their clients have encoded, on their way into the log.
+//! Requests on their way into the log, either decoded or as their clients have encoded them.
 
 use super::Handle;
-use crate::{Caller, Result};
+use crate::{Caller, RequestStats, Result};
 use apply::{txn, txn_cost};
 use auth::Principal;
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
-use model::{Command, DecodeError, Request, RequestKind};
+use model::{Command, DecodeError, Request, RequestKind, Response};
 
 /// A decoded request of a client, and its log entry, which contains the request as the client has encoded it.
 pub struct EncodedRequest {
@@ -28,7 +28,24 @@ impl EncodedRequest {
 }
 
 impl Handle {
-    /// Decodes a request. Returns `None` for a transaction that needs [`Handle::txn`]: it only reads, or it visits
+    /// Proposes a request and waits until it is applied here. For every [`Request`] without a method in one of the parts:
+    /// puts, deletes, and all auth requests except Authenticate. Passwords must be hashed before with
+    /// [`Logins::hash_password`](crate::Logins::hash_password).
+    pub async fn propose(&self, request: Request, caller: &Caller) -> Result<Response> {
+        if request.changes_permissions() {
+            self.logins().prepare_permission_change(&request, caller).await?;
+        }
+        RequestStats::describe(&request, caller);
+        self.node.propose(request, caller).await
+    }
+
+    /// Waits until everything committed before the call is applied, so that subsequent reads are linearizable.
+    /// Concurrent callers share one ReadIndex.
+    pub async fn read_barrier(&self) -> Result<()> {
+        Ok(self.node.read_barrier().await?)
+    }
+
+    /// Decodes a request. Returns `None` for a transaction that needs [`Keys::txn`](crate::Keys::txn): it only reads, or it visits
     /// ranges.
     pub fn decode_request(
         &self,

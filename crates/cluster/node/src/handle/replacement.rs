@@ -1,9 +1,9 @@
 //! Automatic member replacement on the leader: observes the members, and carries out the steps that
 //! [`membership::Replacement`] decides.
 
-use super::members::new_member;
-use super::sites::replica::REPLICA;
 use super::{Handle, WeakHandle};
+use crate::members::changes::new_member;
+use crate::state::role::REPLICA;
 use crate::{Result, SiteBug};
 use membership::{
     Admission, Change, Cluster, HEALTH_INTERVAL, Health, Member, Replacement, ReplacementPolicy,
@@ -111,7 +111,7 @@ impl MemberReplacer {
         // The caller's verification would become stale in a queue. Senders repeat their requests.
         let _deciding = self.deciding.try_lock().map_err(|_| Rejection::TooManyRequests)?;
         loop {
-            handle.confirm_leader_and_applied().await?;
+            handle.node.confirm_leader_and_applied().await?;
             let Admission::Step(step) = self.next_step(&handle, peer_urls, &decide)? else {
                 let voter = new_member(peer_urls, handle.time_of_day().as_secs() as i64, false)?;
                 let (member, reason) = (
@@ -119,7 +119,7 @@ impl MemberReplacer {
                     "the cluster lacks a voter, and replicas have all places for learners",
                 );
                 info!(%member, "peer-urls" = peer_urls.join(","), reason, "member replacement: adding voter");
-                handle.change(Change::Add(voter)).await?;
+                handle.members().change(Change::Add(voter)).await?;
                 return Ok(Ok(member));
             };
             match step {
@@ -132,7 +132,7 @@ impl MemberReplacer {
                         .node
                         .events
                         .record(MemberEvent::RemovingMember { member, reason });
-                    handle.change(Change::Remove(member)).await?;
+                    handle.members().change(Change::Remove(member)).await?;
                 }
                 ReplacementStep::AddLearner => {
                     let learner = new_member(peer_urls, handle.time_of_day().as_secs() as i64, true)?;
@@ -142,13 +142,13 @@ impl MemberReplacer {
                         .node
                         .events
                         .record(MemberEvent::AddingReplacement { member, reason });
-                    handle.change(Change::Add(learner)).await?;
+                    handle.members().change(Change::Add(learner)).await?;
                     return Ok(Ok(member));
                 }
                 ReplacementStep::Promote(member) => {
                     let reason = "it has caught up, and the cluster has fewer voters than --target-voters";
                     info!(%member, reason, "member replacement: promoting learner");
-                    handle.member_promote_as_leader(member).await?;
+                    handle.members().promote_as_leader(member).await?;
                 }
             }
         }

@@ -8,16 +8,18 @@ use async_trait::async_trait;
 use model::{LogIndex, MemberId};
 use mvcc::Read;
 use raft_engine::ConfChange;
-use startup::{Node, NodeView};
+use startup::{Node, NodeView, Supervisor};
 use std::ops::Bound;
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::{Context, Waker};
 use storage::ColumnFamily;
 
 impl Handle {
-    /// Sets the source of the number of client connections that `quorateutl split-brain show` prints.
-    pub fn count_clients_with(&self, count: impl Fn() -> usize + Send + Sync + 'static) {
-        let _ = self.node.divergence.count_clients.set(Box::new(count));
+    /// Lets a supervisor watch over the history of this member. Must be called once, within a tokio runtime.
+    pub fn supervise(&self, supervisor: &Arc<Supervisor>) {
+        self.members().set_supervisor(supervisor);
+        supervisor.spawn(Arc::new(self.weak()));
     }
 }
 
@@ -33,12 +35,7 @@ impl Node for WeakHandle {
             .is_ready();
         view.has_leader = handle.leader().is_some();
         view.auth_revision = handle.auth().revision();
-        view.clients = handle
-            .node
-            .divergence
-            .count_clients
-            .get()
-            .map_or(0, |count| count() as u64);
+        view.clients = handle.maintenance().clients() as u64;
         view.time_of_day = handle.node.clock.time_of_day();
         Some(view)
     }
@@ -87,14 +84,13 @@ impl Node for WeakHandle {
 
     fn set_problem(&self, problem: Option<String>) {
         if let Some(handle) = self.upgrade() {
-            *handle.node.divergence.problem.lock() = problem;
+            handle.maintenance().set_divergence(problem);
         }
     }
 
     fn set_diverged(&self, members: usize, is_split_brain: bool) {
         if let Some(handle) = self.upgrade() {
-            handle.node.divergence.members.set(members as i64);
-            handle.node.divergence.split_brain.set(is_split_brain.into());
+            handle.maintenance().set_diverged_members(members, is_split_brain);
         }
     }
 
@@ -133,6 +129,7 @@ impl Node for WeakHandle {
             }
             if let Some(record) = support.record(&handle.node, true)
                 && handle
+                    .members()
                     .propose_change(|id| ConfChange { id, ..record })
                     .await
                     .is_ok()

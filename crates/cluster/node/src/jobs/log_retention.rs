@@ -24,7 +24,7 @@ impl LogRetention {
 impl Job for LogRetention {
     fn turn(&mut self, now: Duration) -> Duration {
         let node = &self.node;
-        let (Some(measure), Some(log)) = (&node.resources.log_disk, node.integrity.log_reader.get()) else {
+        let (Some(measure), Some(log)) = (&node.resources.log_disk, node.log_reader.get()) else {
             return NEVER;
         };
         let entries = node.options.raft.log_retain_entries;

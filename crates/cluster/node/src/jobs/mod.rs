@@ -22,7 +22,6 @@ mod compaction;
 pub(crate) mod defragment;
 mod flush;
 pub(crate) mod job;
-mod lease_expiry;
 mod log_retention;
 mod no_space_alarm;
 mod quota_usage;
@@ -30,9 +29,10 @@ mod space_warning;
 mod upkeep;
 mod watch;
 
-use crate::integrity::monitor::Monitor;
-use crate::integrity::snapshots::SnapshotSender;
-use crate::integrity::verification::Verification;
+use crate::leases::expiry::LeaseExpiry;
+use crate::maintenance::integrity::monitor::Monitor;
+use crate::maintenance::integrity::snapshots::SnapshotSender;
+use crate::maintenance::integrity::verification::Verification;
 use crate::state::inner::NodeInner;
 use crate::state::shared::Shared;
 use job::{Job, NEVER, Wakeup};
@@ -95,9 +95,11 @@ impl ScheduledJob {
 pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
     let wakeups = &node.wakeups;
     let shared = &node.shared;
-    let leases = lease_expiry::LeaseExpiry::new(node.clone());
+    let integrity = node.parts.maintenance.integrity();
+    let monitor = Monitor::new(node.core.clone(), integrity.clone());
+    let leases = LeaseExpiry::new(node.core.clone(), node.parts.leases.clone());
     let compaction = compaction::Compaction::new(shared.clone());
-    let verification = Verification::new(shared.clone(), !node.single_threaded);
+    let verification = Verification::new(shared.clone(), integrity.clone(), !node.single_threaded);
     let retention = log_retention::LogRetention::new(shared.clone());
     let when_full = compact_when_full::CompactWhenFull::new(node.clone());
     let mut jobs = vec![
@@ -106,9 +108,9 @@ pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
         ScheduledJob::new("compaction", &wakeups.compaction, compaction).with_fallback(),
         ScheduledJob::new("flush", &wakeups.flush, flush::Flush::new(shared.clone())).with_fallback(),
         ScheduledJob::new("upkeep", &wakeups.upkeep, upkeep::Upkeep::new(shared.clone())),
-        ScheduledJob::new("integrity", &wakeups.integrity, Monitor::new(node.clone())),
+        ScheduledJob::new("integrity", &wakeups.integrity, monitor),
         ScheduledJob::new("verification", &wakeups.verification, verification),
-        ScheduledJob::new("snapshots", &wakeups.snapshots, SnapshotSender(shared.clone())),
+        ScheduledJob::new("snapshots", &wakeups.snapshots, SnapshotSender(integrity.clone())),
         ScheduledJob::new("log-retention", &wakeups.log_retention, retention),
         ScheduledJob::new("history-limit", &wakeups.compact_when_full, when_full),
     ];

@@ -1,6 +1,7 @@
 //! Proposes the checkpoints of long leases on the leader. `lease/src/checkpoints.rs` has the rules.
 
-use crate::state::inner::NodeInner;
+use super::LeaseState;
+use crate::state::core::Core;
 use model::Request;
 use seeded_bugs::seeded_bug;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ seeded_bugs::declare! {
     }
 }
 
-pub(crate) async fn run(node: Arc<NodeInner>) {
+pub(crate) async fn run(node: Core, state: Arc<LeaseState>) {
     let interval = node.options.lease_checkpoint_interval;
     let mut pause = interval;
     loop {
@@ -30,11 +31,11 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         tokio::select! {
             biased;
             () = node.stopping() => return,
-            () = node.notifiers.lease_checkpoint.notified() => pause = interval / FIRST_PAUSE_DIVISOR,
+            () = state.checkpoint_wanted.notified() => pause = interval / FIRST_PAUSE_DIVISOR,
             () = sleep(pause), if is_primary => {
                 pause = interval.min(2 * pause);
                 // The time of a lease must not run while nobody can renew it.
-                if node.notifiers.is_closed_to_clients.load(Ordering::Relaxed) {
+                if state.is_closed_to_clients.load(Ordering::Relaxed) {
                     continue;
                 }
             }
@@ -45,7 +46,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 
 /// Proposes the next checkpoint, if there is one. Returns the number of its leases once it is applied.
 #[seeded_bug(LongLeaseBug::NoCheckpoints, return None)]
-async fn propose(node: &NodeInner) -> Option<usize> {
+async fn propose(node: &Core) -> Option<usize> {
     let is_supported =
         apply::stores_checkpoints(&node.state.cluster()) && !node.resources.peers.has_etcd_members();
     let term = node.leadership.leading_term().filter(|_| is_supported)?;

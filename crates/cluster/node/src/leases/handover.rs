@@ -4,7 +4,7 @@
 //! The file is `member/lease-times`. It has the applied index, the term, pairs of lease ID and milliseconds (8 bytes each),
 //! and a CRC-32C, all big-endian. It is ignored if it is corrupt or the index doesn't match.
 
-use crate::state::inner::NodeInner;
+use crate::state::core::Core;
 use crate::state::shared::Shared;
 use bytes::{Buf, BufMut};
 use lease::Handover;
@@ -21,79 +21,72 @@ const RETRY: Duration = Duration::from_millis(20);
 /// Size of a lease in the file: id and milliseconds.
 const LEASE_BYTES: usize = 16;
 
-impl NodeInner {
-    /// Sends the times to the member to which the leadership of `term` was transferred. If that fails, or takes longer
-    /// than an election timeout, the other leases keep their full TTL.
-    pub async fn hand_over_leases(&self, term: u64, successor: MemberId) {
-        if self.state.lessor.lock().is_empty() {
-            return;
+/// Sends the times to the member to which the leadership of `term` was transferred. If that fails, or takes longer
+/// than an election timeout, the other leases keep their full TTL.
+pub(crate) async fn send(node: &Core, term: u64, successor: MemberId) {
+    if node.state.lessor.lock().is_empty() {
+        return;
+    }
+    let send = |leases: &[(LeaseId, Duration)]| {
+        let leases = leases.to_vec();
+        node.resources
+            .peers
+            .hand_over_leases(successor, Handover { term, leases })
+    };
+    let handover = async {
+        // These two steps establish the order that `Lessor::hand_over` requires.
+        while !send(&[]).await.ok()? {
+            tokio::time::sleep(RETRY).await;
         }
-        let send = |leases: &[(LeaseId, Duration)]| {
-            let leases = leases.to_vec();
-            self.resources
-                .peers
-                .hand_over_leases(successor, Handover { term, leases })
-        };
-        let handover = async {
-            // These two steps establish the order that `Lessor::hand_over` requires.
-            while !send(&[]).await.ok()? {
-                tokio::time::sleep(RETRY).await;
+        node.read_barrier().await.ok()?;
+        let handover = node.state.lessor.lock().hand_over(term, node.clock.now())?;
+        for leases in handover.leases.chunks(LEASES_PER_REQUEST) {
+            send(leases).await.ok()?;
+        }
+        Some(())
+    };
+    let result = tokio::time::timeout(node.options.election_timeout, handover).await;
+    if result != Ok(Some(())) {
+        tracing::info!(to = %successor, "cannot pass on the remaining times of leases; they get their full TTL");
+    }
+}
+
+/// Saves the times if this member was the leader until its engine stopped. The file is not synced: after a loss of
+/// power, leases get their full TTL, as after any crash.
+pub(crate) fn save(node: &Shared) {
+    let mut lessor = node.state.lessor.lock();
+    let handover = lessor
+        .primary_term()
+        .and_then(|term| lessor.hand_over(term, node.clock.now()));
+    drop(lessor);
+    let Some(handover) = handover.filter(|handover| !handover.leases.is_empty()) else {
+        return;
+    };
+    if let Err(error) = fs::write(path(node), encode(&handover, node.applied_index.get().0)) {
+        tracing::warn!(%error, "cannot save the remaining times of leases; they get their full TTL");
+    }
+}
+
+/// Takes up the saved times, if the store has not changed since. Call before the engine starts.
+pub(crate) fn load(node: &Shared, applied: u64) {
+    let path = path(node);
+    match fs::read(&path) {
+        Ok(bytes) => {
+            if let Some(handover) = decode(&bytes, applied) {
+                node.state.lessor.lock().resume(handover);
             }
-            self.read_barrier().await.ok()?;
-            let handover = self.state.lessor.lock().hand_over(term, self.clock.now())?;
-            for leases in handover.leases.chunks(LEASES_PER_REQUEST) {
-                send(leases).await.ok()?;
-            }
-            Some(())
-        };
-        let result = tokio::time::timeout(self.options.election_timeout, handover).await;
-        if result != Ok(Some(())) {
-            tracing::info!(to = %successor, "cannot pass on the remaining times of leases; they get their full TTL");
+            // A file that stays is harmless, because a member leads in each term at most once.
+            let _ = fs::remove_file(path);
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        Err(error) => {
+            tracing::warn!(%error, "cannot read the remaining times of leases; they get their full TTL")
         }
     }
 }
 
-impl Shared {
-    /// Saves the times if this member was the leader until its engine stopped. The file is not synced: after a loss of
-    /// power, leases get their full TTL, as after any crash.
-    pub fn save_lease_times(&self) {
-        let mut lessor = self.state.lessor.lock();
-        let handover = lessor
-            .primary_term()
-            .and_then(|term| lessor.hand_over(term, self.clock.now()));
-        drop(lessor);
-        let Some(handover) = handover.filter(|handover| !handover.leases.is_empty()) else {
-            return;
-        };
-        if let Err(error) = fs::write(
-            self.lease_times_path(),
-            encode(&handover, self.applied_index.get().0),
-        ) {
-            tracing::warn!(%error, "cannot save the remaining times of leases; they get their full TTL");
-        }
-    }
-
-    /// Takes up the saved times, if the store has not changed since. Call before the engine starts.
-    pub fn load_lease_times(&self, applied: u64) {
-        let path = self.lease_times_path();
-        match fs::read(&path) {
-            Ok(bytes) => {
-                if let Some(handover) = decode(&bytes, applied) {
-                    self.state.lessor.lock().resume(handover);
-                }
-                // A file that stays is harmless, because a member leads in each term at most once.
-                let _ = fs::remove_file(path);
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => {
-                tracing::warn!(%error, "cannot read the remaining times of leases; they get their full TTL")
-            }
-        }
-    }
-
-    fn lease_times_path(&self) -> PathBuf {
-        member_dir::join(&self.resources.data_dir, member_dir::LEASE_TIMES)
-    }
+fn path(node: &Shared) -> PathBuf {
+    member_dir::join(&node.resources.data_dir, member_dir::LEASE_TIMES)
 }
 
 fn encode(handover: &Handover, applied: u64) -> Vec<u8> {

@@ -10,7 +10,6 @@ use crate::capabilities::Capability;
 use crate::engine::state_machine::{encode_change, encode_step};
 use crate::error::fault;
 use crate::state::inner::NodeInner;
-use crate::state::loss::Loss;
 use crate::{Environment, Options};
 use membership::{Change, Member, Raise, next_revision};
 use model::{MemberId, Revision};
@@ -37,6 +36,15 @@ seeded_bugs::declare! {
         /// A member gives up synced entries without the operator's consent.
         LossAcceptedUnasked,
     }
+}
+
+/// The reason why a member may lack acknowledged writes at its start.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Loss {
+    /// Its data was restored, and has had no leader since.
+    Restore,
+    /// Its log has lost synced entries. `index` is the lowest value of the flag that accepts that.
+    Log { index: u64, is_accepted: bool },
 }
 
 impl Loss {

@@ -2,6 +2,7 @@
 
 use super::Stop;
 use crate::error::fault;
+use crate::leases::handover;
 use crate::logins::token_file;
 use crate::state::inner::NodeInner;
 use model::{MemberId, Rejection};
@@ -36,14 +37,14 @@ impl NodeInner {
         let jobs_stopped = self.clock.now();
         // Streams may have been opened since the background work was stopped.
         self.hub.close();
-        token_file::save_at_stop(self).await;
+        token_file::save_at_stop(self, &self.parts.logins).await;
 
         let is_applied = has_engine_stopped && !self.notifiers.backlog.is_left();
         let node = self.clone();
         let flushed = self.blocking(move || {
             // The remaining entries may revoke a lease, and grant its ID again.
             if is_applied {
-                node.save_lease_times();
+                handover::save(&node);
             }
             node.store.flush(node.applied_index.get())
         });
@@ -115,7 +116,7 @@ impl NodeInner {
         match result {
             Ok(()) => {
                 tracing::info!(to = %transferee, "transferred leadership before shutdown");
-                self.hand_over_leases(term, transferee).await;
+                handover::send(self, term, transferee).await;
             }
             Err(_) => tracing::warn!(to = %transferee, "leadership transfer failed; continuing shutdown"),
         }

@@ -23,9 +23,9 @@ impl Handle {
         options: Options,
         resources: Resources,
     ) -> Result<(Handle, SingleThreadedNode), Fault> {
-        let (shared, engine) = assemble(options, resources)?;
+        let (shared, parts, engine) = assemble(options, resources)?;
         let engine = raft_engine::SingleThreadedEngine::start(engine).map_err(error_chain)?;
-        let node = Arc::new(NodeInner::new(shared, engine.handle(), true));
+        let node = Arc::new(NodeInner::new(shared, parts, engine.handle(), true));
         node.start_tasks()?;
         let single_threaded = SingleThreadedNode {
             engine,

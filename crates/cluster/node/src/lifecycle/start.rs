@@ -1,16 +1,16 @@
 //! Starts a node: opens the log and the store, then starts the raft engine, the jobs and the tasks.
 
 use super::force_new_cluster;
-use super::lost_writes::{RecoveryBug, raise_now};
+use super::lost_writes::{Loss, RecoveryBug, raise_now};
 use crate::engine::observer::RaftObserver;
 use crate::engine::state_machine::{NodeStateMachine, raises_revision};
 use crate::error::{error_chain, fault};
-use crate::integrity::snapshots::VerifyingTransport;
+use crate::leases::handover;
 use crate::logins::token_file;
+use crate::maintenance::integrity::snapshots::VerifyingTransport;
 use crate::metrics::collector::NodeCollector;
 use crate::state::events::Events;
-use crate::state::inner::NodeInner;
-use crate::state::loss::Loss;
+use crate::state::inner::{NodeInner, Parts};
 use crate::state::shared::Shared;
 use crate::store::ActiveStore;
 use crate::store::data_dir::DataDir;
@@ -39,7 +39,7 @@ struct RaftLog {
 pub(crate) fn assemble(
     mut options: Options,
     resources: Resources,
-) -> Result<(Arc<Shared>, raft_engine::EngineParts), Fault> {
+) -> Result<(Arc<Shared>, Parts, raft_engine::EngineParts), Fault> {
     options.fit_memory(resources.memory_bytes);
     let data_dir = DataDir::prepare(&resources.data_dir).map_err(fault("data directory"))?;
     let mut log = open_log(&options, &resources, &data_dir)?;
@@ -104,37 +104,43 @@ pub(crate) fn assemble(
     )
     .map_err(fault("metrics"))?;
     node.loss = loss;
-    node.load_lease_times(machine.applied().index.0);
-    token_file::load(&node, machine.applied().index, &log.recovered.entries);
     let node = Arc::new(node);
-    node.integrity.log_reader.get_or_init(|| log.wal.reader());
+    let parts = Parts::new(&node).map_err(fault("metrics"))?;
+    handover::load(&node, machine.applied().index.0);
+    token_file::load(
+        &node,
+        &parts.logins,
+        machine.applied().index,
+        &log.recovered.entries,
+    );
+    node.log_reader.get_or_init(|| log.wal.reader());
     let last = log
         .recovered
         .entries
         .last()
         .map_or((0, 0), |entry| (entry.index, entry.term));
-    let state_machine = NodeStateMachine::new(node.clone(), machine, data_dir.clone(), last);
+    let state_machine = NodeStateMachine::new(node.clone(), &parts, machine, data_dir.clone(), last);
     let engine = raft_engine::EngineParts {
-        options: engine_options(&node, &data_dir),
+        options: engine_options(&node, &parts, &data_dir),
         bootstrap: log.bootstrap,
         wal: log.wal,
         recovered: Some(log.recovered),
         machine: Box::new(state_machine),
         transport: Arc::new(VerifyingTransport {
             inner: node.resources.transport.clone(),
-            node: Arc::downgrade(&node),
+            integrity: Arc::downgrade(parts.maintenance.integrity()),
         }),
     };
-    Ok((node, engine))
+    Ok((node, parts, engine))
 }
 
 impl Handle {
     /// Opens or creates the data directory, starts all threads and returns without waiting for a leader. Reads from
     /// disk. Must be called within a tokio runtime with time enabled, which runs the node's tasks and must outlive it.
     pub fn start(options: Options, resources: Resources) -> Result<Handle, Fault> {
-        let (shared, engine) = assemble(options, resources)?;
+        let (shared, parts, engine) = assemble(options, resources)?;
         let engine = Engine::start(engine).map_err(error_chain)?;
-        let node = Arc::new(NodeInner::new(shared, engine, false));
+        let node = Arc::new(NodeInner::new(shared, parts, engine, false));
         if let Err(error) = node.start_jobs().and_then(|()| node.start_tasks()) {
             node.stop_background();
             node.engine.stop();
@@ -361,7 +367,7 @@ fn machine_options(options: &Options, resources: &Resources, cluster: ClusterId)
     }
 }
 
-fn engine_options(node: &Arc<Shared>, data_dir: &DataDir) -> raft_engine::Options {
+fn engine_options(node: &Arc<Shared>, parts: &Parts, data_dir: &DataDir) -> raft_engine::Options {
     let (options, resources) = (&node.options, &node.resources);
     let heartbeat = options.heartbeat.as_nanos().max(1);
     let on_fault = {
@@ -392,7 +398,7 @@ fn engine_options(node: &Arc<Shared>, data_dir: &DataDir) -> raft_engine::Option
         is_restored: node.loss == Some(Loss::Restore),
         request_timeout: node.request_timeout(),
         is_abandoned: Arc::new(is_abandoned),
-        observer: Arc::new(RaftObserver::new(node)),
+        observer: Arc::new(RaftObserver::new(node, parts.leases.clone())),
         on_fault: Arc::new(on_fault),
         ..raft_engine::Options::new(node.member.0, seed, data_dir.snapshots())
     }

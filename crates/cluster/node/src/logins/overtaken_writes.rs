@@ -5,30 +5,41 @@
 //! the call. If the credentials are still valid, it proposes the write again, with a revision that nothing can overtake.
 //! Permissions are checked when that second entry is applied.
 
+use super::LoginState;
 use crate::error::to_rejection;
-use crate::state::inner::NodeInner;
+use crate::state::core::Core;
 use crate::state::shared::Shared;
 use apply::LeaseKeys;
 use auth::Principal;
+use bytes::Bytes;
 use model::{Command, Rejection};
+use parking_lot::Mutex;
 use std::sync::Arc;
+use tokio::sync::Notify;
 
-impl Shared {
+/// Entries that wait for their second proposal, because the apply thread must not propose. Each has a waiting caller.
+#[derive(Default)]
+pub(super) struct OvertakenWrites {
+    entries: Mutex<Vec<Bytes>>,
+    added: Notify,
+}
+
+impl LoginState {
     /// Call before applying a command. Returns whether it will be rejected and repeated, so that its caller must keep waiting.
-    pub(crate) fn repeat_if_overtaken(&self, command: &Command) -> bool {
+    pub(crate) fn repeat_if_overtaken(&self, node: &Shared, command: &Command) -> bool {
         if command.auth_revision == 0 {
             return false;
         }
         // Changes to users and roles are published at once, so the command will be applied to this state.
-        let auth = self.state.auth();
+        let auth = node.state.auth();
         let principal = Principal {
             user: &command.username,
             revision: command.auth_revision,
         };
-        let leases = LeaseKeys(&self.state.lessor);
+        let leases = LeaseKeys(&node.state.lessor);
         let is_overtaken = principal.revision < auth.revision()
-            && self.requests.contains(command.id)
-            && !self.may_differ_on_old_etcd(&command.request)
+            && node.requests.contains(command.id)
+            && !node.may_differ_on_old_etcd(&command.request)
             && auth.has_same_credentials(principal)
             && auth.authorize(principal, &command.request, &leases) == Err(Rejection::AuthOldRevision);
         if is_overtaken {
@@ -43,14 +54,14 @@ impl Shared {
     }
 }
 
-pub(crate) async fn run(node: Arc<NodeInner>) {
+pub(crate) async fn run(node: Core, state: Arc<LoginState>) {
     loop {
         tokio::select! {
             biased;
             () = node.stopping() => return,
-            () = node.overtaken_writes.added.notified() => {}
+            () = state.overtaken_writes.added.notified() => {}
         }
-        let entries = std::mem::take(&mut *node.overtaken_writes.entries.lock());
+        let entries = std::mem::take(&mut *state.overtaken_writes.entries.lock());
         for entry in entries {
             if let Err(error) = node.engine.propose(vec![entry.clone()]) {
                 node.requests.fail(&entry, to_rejection(error));

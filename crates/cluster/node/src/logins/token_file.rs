@@ -1,7 +1,8 @@
 //! Reads and writes the file of [`auth::SavedTokens`]. Without the file, clients only have to log in again.
 
-use super::state::TokenExchange;
-use crate::state::inner::NodeInner;
+use super::LoginState;
+use super::token_exchange::TokenExchange;
+use crate::state::core::Core;
 use crate::state::shared::Shared;
 use auth::Moment;
 use model::LogIndex;
@@ -26,8 +27,8 @@ pub(crate) fn discard(data_dir: &Path) -> io::Result<()> {
 }
 
 /// Reads the file. Call before the engine starts, with the store's applied index and the entries of the log.
-pub(crate) fn load(node: &Shared, applied: LogIndex, log: &[wal::Entry]) {
-    let Some(exchange) = &node.token_exchange else {
+pub(crate) fn load(node: &Shared, state: &LoginState, applied: LogIndex, log: &[wal::Entry]) {
+    let Some(exchange) = &state.token_exchange else {
         return;
     };
     exchange
@@ -60,7 +61,7 @@ pub(super) fn recover(node: &Shared, exchange: &TokenExchange) {
 }
 
 /// Starts a write if one is due. It does not wait, because a slow disk must not hold up the sharing of tokens.
-pub(super) fn save_if_due(node: &Arc<NodeInner>, exchange: &TokenExchange) {
+pub(super) fn save_if_due(node: &Core, exchange: &Arc<TokenExchange>) {
     let is_due = exchange
         .saved
         .is_due(node.state.auth().revision(), node.clock.now());
@@ -68,23 +69,24 @@ pub(super) fn save_if_due(node: &Arc<NodeInner>, exchange: &TokenExchange) {
         && !node.is_stopping()
         && let Ok(mut has_failed) = Arc::clone(&exchange.writing).try_lock_owned()
     {
-        let node = Arc::clone(&node.shared);
-        tokio::task::spawn_blocking(move || save(&node, &mut has_failed));
+        let (node, exchange) = (Arc::clone(&node.shared), Arc::clone(exchange));
+        tokio::task::spawn_blocking(move || save(&node, &exchange, &mut has_failed));
     }
 }
 
 /// Writes the file for the last time. Call after the engine has stopped.
-pub(crate) async fn save_at_stop(node: &Arc<NodeInner>) {
-    if let Some(exchange) = &node.token_exchange {
+pub(crate) async fn save_at_stop(node: &Core, state: &LoginState) {
+    if let Some(exchange) = &state.token_exchange {
         let mut has_failed = Arc::clone(&exchange.writing).lock_owned().await;
-        let shared = Arc::clone(&node.shared);
-        let _ = node.blocking(move || save(&shared, &mut has_failed)).await;
+        let (shared, exchange) = (Arc::clone(&node.shared), Arc::clone(exchange));
+        let _ = node
+            .blocking(move || save(&shared, &exchange, &mut has_failed))
+            .await;
     }
 }
 
-fn save(node: &Shared, has_failed: &mut bool) {
-    let exchange = node.token_exchange.as_ref();
-    let Some(contents) = exchange.and_then(|exchange| exchange.saved.save(|| moment(node))) else {
+fn save(node: &Shared, exchange: &TokenExchange, has_failed: &mut bool) {
+    let Some(contents) = exchange.saved.save(|| moment(node)) else {
         return;
     };
     let path = path(&node.resources.data_dir);

@@ -1,6 +1,7 @@
 //! Metrics that are read from the node whenever the registry is gathered, so that they are always current.
 
 use super::table::metrics;
+use crate::Members;
 use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::AlarmType;
 use model::{KeyRange, MemberId};
@@ -228,7 +229,7 @@ impl Collector for NodeCollector {
             self.live_size.set(live as i64);
             all.extend(self.live_size.collect());
         }
-        if let Some(lag) = node.replica_lag() {
+        if let Some(lag) = Members::new(&node, &node.parts.members).replica_lag() {
             self.replica_lag.set(lag.as_secs_f64());
             all.extend(self.replica_lag.collect());
         }

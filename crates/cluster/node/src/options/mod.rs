@@ -48,7 +48,7 @@ pub struct Options {
     pub txn_keys_max: u64,
     /// Logical size of the store in bytes above which writes are rejected; `None` for no quota.
     pub quota_bytes: Option<u64>,
-    /// Whether that quota stands for the one of the voters; see [`Handle::inherit_quota`](crate::Handle::inherit_quota).
+    /// Whether that quota stands for the one of the voters; see [`Maintenance::inherit_quota`](crate::Maintenance::inherit_quota).
     pub is_quota_inherited: bool,
     /// As a voter, discard the oldest history when the store is nearly full. Only live keys then raise the NOSPACE alarm.
     pub compact_when_full: bool,

@@ -25,7 +25,7 @@ pub trait Peers: Send + Sync + 'static {
     ) -> BoxFuture<Result<pb::etcdserverpb::LeaseTimeToLiveResponse>>;
 
     /// Sends the remaining times of leases to the next leader. Returns the result of its
-    /// [`Handle::inherit_leases`](crate::Handle::inherit_leases).
+    /// [`Leases::inherit`](crate::Leases::inherit).
     fn hand_over_leases(&self, successor: MemberId, handover: lease::Handover) -> BoxFuture<Result<bool>> {
         let _ = (successor, handover);
         let error = Error::Fault("handovers of leases are not supported".to_owned());
@@ -81,7 +81,7 @@ pub trait Peers: Send + Sync + 'static {
         Box::pin(std::future::ready(None))
     }
 
-    /// Returns a member's [`Handle::history_quota`](crate::Handle::history_quota). `None` also if it does not report one.
+    /// Returns a member's [`Maintenance::history_quota`](crate::Maintenance::history_quota). `None` also if it does not report one.
     fn history_quota(&self, member: MemberId) -> BoxFuture<Option<u64>> {
         let _ = member;
         Box::pin(std::future::ready(None))

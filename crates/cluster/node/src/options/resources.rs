@@ -27,7 +27,7 @@ pub struct Resources {
     /// Start as the only member, with the existing data and all other members removed.
     pub force_new_cluster: bool,
     /// Whether clients can reach the member from the start. Otherwise they can after
-    /// [`Handle::open_to_clients`](crate::Handle::open_to_clients).
+    /// [`Leases::open_to_clients`](crate::Leases::open_to_clients).
     pub is_open_to_clients: bool,
 
     /// Memory that the process may use, by which the node sizes its buffers; `u64::MAX` if it is unknown.

@@ -2,6 +2,7 @@
 
 pub(crate) mod caller;
 pub(crate) mod completion;
+mod forwarding;
 mod old_etcd;
 pub(crate) mod own;
 pub(crate) mod patience;

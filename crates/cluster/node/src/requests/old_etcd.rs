@@ -3,7 +3,7 @@
 //! There, only the member that has received a transaction carries out its reads. If one of them fails, that member skips the
 //! writes, and the others apply them. Their next corruption check then stops the cluster.
 
-use crate::state::inner::NodeInner;
+use crate::state::core::Core;
 use crate::state::shared::Shared;
 use auth::Principal;
 use membership::Version;
@@ -24,7 +24,7 @@ impl Shared {
     }
 }
 
-impl NodeInner {
+impl Core {
     /// Rejects such a transaction as far as the present state shows it. A compaction or a revocation can still overtake one.
     pub(super) fn check_for_old_etcd(
         &self,

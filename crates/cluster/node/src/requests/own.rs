@@ -5,7 +5,7 @@
 
 use super::caller::ROOT;
 use crate::error::to_rejection;
-use crate::state::inner::NodeInner;
+use crate::state::core::Core;
 use crate::{Caller, GuestBug, Result};
 use model::pb::etcdserverpb::AlarmRequest;
 use model::pb::membershippb::{Attributes, ClusterMemberAttrSetRequest};
@@ -14,9 +14,9 @@ use seeded_bugs::seeded_bug;
 
 /// The right to propose for the cluster. Its proposals have root permissions, and skip the checks of client requests.
 #[derive(Clone, Copy)]
-pub(crate) struct Voter<'a>(&'a NodeInner);
+pub(crate) struct Voter<'a>(&'a Core);
 
-impl NodeInner {
+impl Core {
     /// Fails unless this member votes.
     #[seeded_bug(GuestBug::LearnerProposes, self.votes() => true)]
     pub fn as_voter(&self) -> Result<Voter<'_>, Rejection> {

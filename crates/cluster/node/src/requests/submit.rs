@@ -3,7 +3,7 @@
 use super::completion::CompletionQueue;
 use super::waiter::{ReadIndexResult, Waiter};
 use crate::error::to_rejection;
-use crate::state::inner::NodeInner;
+use crate::state::core::Core;
 use crate::{Caller, Error, Patience, Quota, RequestStats, Result, SiteBug};
 use apply::quota;
 use auth::Principal;
@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 /// Read barriers that take longer count as slow.
 const SLOW_READ: Duration = Duration::from_millis(500);
 
-impl NodeInner {
+impl Core {
     /// Proposes a request of a client and waits for its result.
     pub async fn propose(&self, request: Request, caller: &Caller) -> Result<Response> {
         self.check_request(&request, caller.principal())?;

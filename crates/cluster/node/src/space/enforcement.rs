@@ -4,9 +4,9 @@
 //! ones itself, the voters would never raise the alarm.
 
 use super::recovery::announces_compaction;
+use crate::GuestBug;
 use crate::state::fitness::Problem;
 use crate::state::shared::Shared;
-use crate::{GuestBug, Handle};
 use auth::Principal;
 use model::Request;
 use seeded_bugs::seeded_bug;
@@ -40,18 +40,6 @@ impl Shared {
         (is_outgrown && self.is_learner()).then(|| {
             format!("the data exceeds this learner's --quota-backend-bytes of {quota}; restart it with the quota of the voters")
         })
-    }
-}
-
-impl Handle {
-    /// Replaces the quota with that of the voters. This member then enforces it only as a voter in a cluster without etcd.
-    /// The node must have started with a quota, or with an inherited one.
-    pub fn inherit_quota(&self, bytes: Option<u64>) {
-        self.node.quota.inherit(bytes);
-        self.node
-            .metrics
-            .quota
-            .set(bytes.map_or(-1, |bytes| bytes as i64));
     }
 }
 

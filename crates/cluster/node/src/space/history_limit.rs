@@ -11,16 +11,18 @@
 //! ten minutes. It becomes final earlier if further writes use up that space too, or if the names of the deleted keys, plus
 //! about 64 bytes each, take more than a quarter of the quota. The disks of replicas don't count.
 
+use super::voter_quotas::VoterQuotas;
 use super::{CompactionBug, available_below};
-use crate::Handle;
 use crate::state::shared::Shared;
 use model::{EventKind, MemberId, Revision};
 use mvcc::{Read, Sizes, View};
+use parking_lot::Mutex;
 use seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// Time for which a deletion can be undone, even if the store is full.
 const UNDO_TIME: Duration = Duration::from_secs(600);
@@ -36,20 +38,28 @@ fn overshoot(quota: u64) -> u64 {
     (quota / 2).max(512 << 20)
 }
 
-impl Handle {
-    /// Returns the size at which this member would discard history, for its quota or its disk. `None` without
-    /// `compact_when_full`.
-    pub fn history_quota(&self) -> Option<u64> {
-        self.node.history_quota()
-    }
+/// What the threads of a member share for `compact-when-full`.
+pub(crate) struct HistoryState {
+    /// The size of the store that this member's own quota and disk allow.
+    pub(crate) size_max: AtomicU64,
+    /// The same with the extra space for recent deletions.
+    pub(crate) extended_size_max: AtomicU64,
+    /// The size that its disk alone allows, given how well the store compresses.
+    pub(crate) size_on_disk: AtomicU64,
+    pub(crate) voters: Mutex<VoterQuotas>,
+    /// Requests new answers for `voters`.
+    pub(crate) ask_voters: Notify,
+}
 
-    /// Returns the size of the store without its history. `None` without `compact_when_full`, until the keys
-    /// have been read after a start, and while a member runs etcd, because history then still fills the store.
-    pub fn live_size(&self) -> Option<u64> {
-        if self.node.resources.peers.has_etcd_members() {
-            return None;
+impl Default for HistoryState {
+    fn default() -> HistoryState {
+        HistoryState {
+            size_max: u64::MAX.into(),
+            extended_size_max: u64::MAX.into(),
+            size_on_disk: u64::MAX.into(),
+            voters: Mutex::default(),
+            ask_voters: Notify::new(),
         }
-        self.node.live_size()
     }
 }
 

@@ -3,12 +3,12 @@
 pub(crate) mod enforcement;
 pub(crate) mod growth;
 pub(crate) mod history_limit;
-pub(crate) mod history_state;
 pub(crate) mod log_retention;
 pub(crate) mod purge;
 pub(crate) mod quotas;
 pub(crate) mod recovery;
 pub(crate) mod store_quota;
+pub(crate) mod voter_quotas;
 
 /// Returns the size in use up to which space counts as available. The gap to the quota keeps the alarm from flapping.
 pub(crate) fn available_below(quota: u64) -> u64 {

@@ -5,8 +5,7 @@
 //! log. A member therefore proposes the compaction itself, but only if the key shows that a client discards the history
 //! anyway.
 
-use super::SpaceBug;
-use super::available_below;
+use super::{SpaceBug, available_below};
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::{Request, Revision};
 use mvcc::{Read, Store};

@@ -1,13 +1,13 @@
-//! The state that all parts of a node use: `shared` exists before the raft engine starts, and `inner` adds the engine.
+//! The state of a node, in three layers: `shared` exists before the raft engine starts, `core` adds the engine, and `inner`
+//! adds the state of the parts. A part gets the core and its own state, but never the whole.
 
-mod divergence;
+pub(crate) mod core;
 pub(crate) mod events;
 pub(crate) mod failing_work;
 pub(crate) mod fitness;
 pub(crate) mod inner;
 mod latch;
+mod leader_lease;
 mod leadership;
-pub(crate) mod loss;
-pub(crate) mod password_checks;
-mod password_queue;
+pub(crate) mod role;
 pub(crate) mod shared;

@@ -1,27 +1,25 @@
-//! State of a node apart from its raft engine. It exists before the engine starts, because the engine's apply thread
-//! and observer use it.
+//! The state that all parts of a node use, apart from its raft engine. It exists before the engine starts, because the
+//! engine's apply thread and observer use it.
 
-use super::divergence::Divergence;
 use super::events::Events;
 use super::failing_work::FailingWork;
 use super::fitness::{Fitness, Problem};
 use super::latch::Latch;
+use super::leader_lease::LeaderLease;
 use super::leadership::LeadershipState;
-use crate::handle::sites::replica::ReplicaState;
-use crate::integrity::state::Integrity;
 use crate::jobs::job::Wakeups;
-use crate::logins::state::{OvertakenWrites, TokenExchange};
+use crate::lifecycle::lost_writes::Loss;
 use crate::metrics::Metrics;
 use crate::options::environment::Clock;
 use crate::requests::pending::{AppliedIndexWaiters, PendingRequests};
 use crate::requests::stats::ApplyTimes;
 use crate::requests::traces::EntryTraces;
-use crate::space::history_state::HistoryState;
+use crate::space::history_limit::HistoryState;
 use crate::space::quotas::{QuotaUsage, StoreSpace};
 use crate::space::recovery::Compactor;
 use crate::space::store_quota::StoreQuota;
 use crate::store::ActiveStore;
-use crate::{Options, Resources, Result};
+use crate::{Caller, Options, Resources, Result};
 use apply::AppliedState;
 use attribution::{Ledger, Limits};
 use model::pb::etcdserverpb::AlarmType;
@@ -38,7 +36,6 @@ pub(crate) struct Shared {
     pub member: MemberId,
     pub cluster: ClusterId,
     pub founding: OnceLock<u128>,
-    pub divergence: Divergence,
     pub failing_work: FailingWork,
     pub clock: Clock,
     pub(crate) events: Events,
@@ -48,18 +45,15 @@ pub(crate) struct Shared {
     pub key_bytes_max: std::sync::atomic::AtomicUsize,
     pub hub: ::watch::Hub,
     pub requests: PendingRequests,
-    pub(crate) overtaken_writes: OvertakenWrites,
-    pub(crate) token_exchange: Option<TokenExchange>,
     pub apply_times: Box<ApplyTimes>,
     pub(crate) ledger: parking_lot::Mutex<Ledger>,
     /// `None` if tracing is off.
     pub entry_traces: Option<Arc<EntryTraces>>,
     pub applied_index: AppliedIndexWaiters,
     pub leadership: LeadershipState,
-    pub replica: ReplicaState,
+    pub(super) leader_lease: parking_lot::Mutex<LeaderLease>,
+    pub log_reader: OnceLock<wal::Reader>,
     pub metrics: Metrics,
-    pub integrity: Integrity,
-    pub revocations: crate::leases::revocations::Revocations,
     pub fitness: parking_lot::Mutex<Fitness>,
     pub quota: StoreQuota,
     pub history: HistoryState,
@@ -70,7 +64,7 @@ pub(crate) struct Shared {
     /// Estimated seconds until the store reaches its quota; negative if unknown.
     pub seconds_until_full: AtomicI64,
     /// Why this member may have lacked acknowledged writes at its start.
-    pub loss: Option<super::loss::Loss>,
+    pub loss: Option<Loss>,
     pub notifiers: Notifiers,
     pub wakeups: Wakeups,
 }
@@ -80,8 +74,6 @@ pub(crate) struct Shared {
 pub(crate) struct Notifiers {
     /// Set once this member's name and client URLs are published.
     pub ready: Latch,
-    /// Set while the member has yet to accept clients.
-    pub is_closed_to_clients: AtomicBool,
     /// Set when the node has stopped, with the reason.
     pub stopped: watch::Sender<Option<Result<(), Fault>>>,
     /// Set if this member was removed from the cluster.
@@ -95,12 +87,8 @@ pub(crate) struct Notifiers {
     pub(crate) members: Notify,
     /// The addition of a learner was accepted or rejected.
     pub learner_addition: Notify,
-    /// Requests a checkpoint of the leases: this member has taken them up, or another one has started.
-    pub lease_checkpoint: Notify,
     /// Wakes the task that waits for the removal of this member.
     pub removal: Notify,
-    /// A snapshot waits until its receiver is asked for its format.
-    pub snapshots: Notify,
 }
 
 impl Shared {
@@ -120,14 +108,11 @@ impl Shared {
         hub.set_waker(wakeups.watch.clone().into());
         Ok(Shared {
             metrics: Metrics::register(&options, &resources.registry, member)?,
-            divergence: Divergence::new(&resources.registry)?,
             failing_work: FailingWork::default(),
-            integrity: Integrity::new(&resources.registry)?,
             leadership: LeadershipState::new(clock.clone()),
-            replica: ReplicaState::default(),
+            leader_lease: parking_lot::Mutex::default(),
+            log_reader: OnceLock::new(),
             requests: PendingRequests::new(member, clock.time_of_day()),
-            overtaken_writes: OvertakenWrites::default(),
-            token_exchange: TokenExchange::new(&resources),
             apply_times: ApplyTimes::new(),
             ledger: Ledger::new(Limits::for_memory(resources.memory_bytes)).into(),
             entry_traces: resources
@@ -137,7 +122,6 @@ impl Shared {
             applied_index: AppliedIndexWaiters::default(),
             key_bytes_max: store.backend().key_bytes_max().into(),
             store,
-            revocations: Default::default(),
             fitness: parking_lot::Mutex::default(),
             quota: StoreQuota::new(options.quota_bytes, options.is_quota_inherited),
             history: HistoryState::default(),
@@ -146,10 +130,7 @@ impl Shared {
             compactor: Compactor::default(),
             seconds_until_full: AtomicI64::new(-1),
             loss: None,
-            notifiers: Notifiers {
-                is_closed_to_clients: AtomicBool::new(!resources.is_open_to_clients),
-                ..Notifiers::default()
-            },
+            notifiers: Notifiers::default(),
             options,
             resources,
             member,
@@ -173,6 +154,23 @@ impl Shared {
             .cluster()
             .member(self.member)
             .is_some_and(|member| member.is_learner)
+    }
+
+    /// Rejects unknown users while authentication is enabled.
+    pub(crate) fn authorize_user(&self, caller: &Caller) -> Result<()> {
+        let auth = self.state.auth();
+        Ok(auth.require_user(caller.principal_in(&auth))?)
+    }
+
+    /// Rejects users without the root role while authentication is enabled.
+    pub(crate) fn authorize_root(&self, caller: &Caller) -> Result<()> {
+        let auth = self.state.auth();
+        Ok(auth.require_root(caller.principal_in(&auth))?)
+    }
+
+    /// Returns the cluster version such as `3.7.0`; `None` while undecided.
+    pub(crate) fn cluster_version(&self) -> Option<String> {
+        Some(self.state.cluster().version()?.to_string())
     }
 
     /// Waits for a condition that only a membership change or a snapshot can make true.

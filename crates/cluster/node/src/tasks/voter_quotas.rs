@@ -1,7 +1,7 @@
 //! Asks the other voters at which size they would discard history, when this member's store is nearly full.
 
 use crate::space::available_below;
-use crate::space::history_state::ANSWER_LIFETIME;
+use crate::space::voter_quotas::ANSWER_LIFETIME;
 use crate::state::shared::Shared;
 use std::sync::Arc;
 use tokio::task::JoinSet;

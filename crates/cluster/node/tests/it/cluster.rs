@@ -257,7 +257,7 @@ async fn read(node: &Handle, key: &str, serializable: bool) -> node::Result<Opti
         serializable,
         ..Default::default()
     };
-    let response = within(node.range(request, &Caller::anonymous())).await?;
+    let response = within(node.keys().range(request, &Caller::anonymous())).await?;
     let value = |kv: &bytes::Bytes| {
         let kv = model::pb::mvccpb::KeyValue::decode(kv.clone()).unwrap();
         String::from_utf8(kv.value.to_vec()).unwrap()
@@ -267,7 +267,7 @@ async fn read(node: &Handle, key: &str, serializable: bool) -> node::Result<Opti
 
 pub async fn grant(node: &Handle, ttl: i64) -> i64 {
     let request = pb::LeaseGrantRequest { id: 0, ttl };
-    within(node.lease_grant(request, &Caller::anonymous()))
+    within(node.leases().grant(request, &Caller::anonymous()))
         .await
         .unwrap()
         .id

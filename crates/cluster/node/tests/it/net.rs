@@ -94,12 +94,12 @@ impl Transport for Link {
 impl Peers for Link {
     fn renew_leases(&self, leader: MemberId, leases: &[LeaseId]) -> BoxFuture<Result<Vec<i64>>> {
         let (peer, leases) = (self.peer(leader), leases.to_vec());
-        Box::pin(async move { peer?.keep_alives_as_leader(&leases).await })
+        Box::pin(async move { peer?.leases().renew_as_leader(&leases).await })
     }
 
     fn hand_over_leases(&self, to: MemberId, handover: node::LeaseHandover) -> BoxFuture<Result<bool>> {
         let peer = self.peer(to);
-        Box::pin(async move { Ok(peer?.inherit_leases(&handover)) })
+        Box::pin(async move { Ok(peer?.leases().inherit(&handover)) })
     }
 
     fn time_to_live(
@@ -108,7 +108,7 @@ impl Peers for Link {
         request: pb::LeaseTimeToLiveRequest,
     ) -> BoxFuture<Result<pb::LeaseTimeToLiveResponse>> {
         let peer = self.peer(leader);
-        Box::pin(async move { peer?.time_to_live_as_leader(request).await })
+        Box::pin(async move { peer?.leases().time_to_live_as_leader(request).await })
     }
 
     fn promote(
@@ -118,7 +118,7 @@ impl Peers for Link {
         _: Option<String>,
     ) -> BoxFuture<Result<Vec<pb::Member>>> {
         let peer = self.peer(leader);
-        Box::pin(async move { Ok(peer?.member_promote_as_leader(learner).await?.members) })
+        Box::pin(async move { Ok(peer?.members().promote_as_leader(learner).await?.members) })
     }
 
     fn version(&self, member: MemberId) -> BoxFuture<Option<String>> {
@@ -128,7 +128,7 @@ impl Peers for Link {
 
     fn hash_kv(&self, member: MemberId, revision: Revision) -> BoxFuture<Result<pb::HashKvResponse>> {
         let peer = self.peer(member);
-        Box::pin(async move { peer?.hash_kv_unchecked(revision).await })
+        Box::pin(async move { peer?.maintenance().hash_kv_unchecked(revision).await })
     }
 
     fn announce_traces(&self, member: MemberId, requests: Vec<TracedRequest>) -> BoxFuture<()> {

@@ -63,7 +63,10 @@ async fn reads_of_a_batch_see_earlier_writes() {
             key: key.into(),
             ..Default::default()
         };
-        let response = node.range_now(&permit, &request, &Caller::anonymous()).unwrap();
+        let response = node
+            .keys()
+            .range_now(&permit, &request, &Caller::anonymous())
+            .unwrap();
         found.push((key, response.count));
     }
     assert_eq!(found, [("a", 1), ("b", 0)]);

@@ -36,7 +36,7 @@ async fn an_idle_member_frees_compacted_history() {
         revision,
         physical: true,
     };
-    within(node.compact(compaction, &Caller::anonymous()))
+    within(node.keys().compact(compaction, &Caller::anonymous()))
         .await
         .unwrap();
     eventually("the purge", async || stored() == 1).await;

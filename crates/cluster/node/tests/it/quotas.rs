@@ -122,7 +122,7 @@ async fn a_user_can_have_a_limited_number_of_keys() {
     for (name, role) in [("root", "root"), ("ada", "r")] {
         propose(Request::AuthUserAdd(pb::AuthUserAddRequest {
             name: name.to_owned(),
-            hashed_password: within(node.hash_password("x".to_owned())).await.unwrap(),
+            hashed_password: within(node.logins().hash_password("x".to_owned())).await.unwrap(),
             ..Default::default()
         }))
         .await;

@@ -22,13 +22,21 @@ async fn every_member_takes_writes_and_reads() {
     eventually("equal hashes", async || {
         let mut hashes = Vec::new();
         for node in cluster.nodes.values() {
-            let hash = within(node.hash_kv(Revision(4), &Caller::anonymous())).await;
+            let hash = within(node.maintenance().hash_kv(Revision(4), &Caller::anonymous())).await;
             hashes.push(hash.map(|hash| hash.hash));
         }
         hashes.iter().all(|hash| hash.is_ok() && *hash == hashes[0])
     })
     .await;
-    assert_eq!(leader.members(true, &Caller::anonymous()).await.unwrap().len(), 3);
+    assert_eq!(
+        leader
+            .members()
+            .list(true, &Caller::anonymous())
+            .await
+            .unwrap()
+            .len(),
+        3
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -52,17 +60,17 @@ async fn leadership_is_transferred() {
     let caller = Caller::anonymous();
     let old = cluster.leader().await;
     let target = cluster.followers().await[0].member_id();
-    let unknown_member = within(old.move_leader(MemberId(99), &caller)).await;
+    let unknown_member = within(old.members().move_leader(MemberId(99), &caller)).await;
     assert_eq!(
         unknown_member,
         Err(Error::Rejected(Rejection::BadLeaderTransferee))
     );
-    within(old.move_leader(target, &caller)).await.unwrap();
+    within(old.members().move_leader(target, &caller)).await.unwrap();
     eventually("the new leader", async || {
         cluster.leader().await.member_id() == target
     })
     .await;
-    let not_leader = within(old.move_leader(target, &caller)).await;
+    let not_leader = within(old.members().move_leader(target, &caller)).await;
     assert_eq!(not_leader, Err(Error::Rejected(Rejection::NotLeader)));
 }
 
@@ -85,7 +93,7 @@ async fn removing_the_leader_delays_no_write() {
     };
     let remove = async {
         let caller = Caller::anonymous();
-        within(leader.member_remove(leader.member_id(), &caller))
+        within(leader.members().remove(leader.member_id(), &caller))
             .await
             .unwrap();
         removed.store(true, Ordering::Relaxed);
@@ -128,18 +136,23 @@ async fn leases_can_be_renewed_through_any_member_and_survive_a_leader_change() 
     let follower = cluster.followers().await[0].clone();
     let lease = grant(&follower, 2).await;
     put_with_lease(&follower, "a", "1", lease).await.unwrap();
-    assert_eq!(within(follower.keep_alive(LeaseId(lease), &caller)).await, Ok(2));
+    assert_eq!(
+        within(follower.leases().renew_one(LeaseId(lease), &caller)).await,
+        Ok(2)
+    );
     // With one request to the leader. One that has not applied all entries yet would stop before the unknown lease.
     let leader = cluster.leader().await;
     within(leader.read_barrier()).await.unwrap();
     let leases = [lease, 404, lease].map(LeaseId);
-    let renewed = within(follower.keep_alives(&leases, &caller)).await;
+    let renewed = within(follower.leases().renew(&leases, &caller)).await;
     assert_eq!(renewed, Ok(vec![2, 0, 2]));
     let request = pb::LeaseTimeToLiveRequest {
         id: lease,
         keys: true,
     };
-    let time_to_live = within(follower.time_to_live(request, &caller)).await.unwrap();
+    let time_to_live = within(follower.leases().time_to_live(request, &caller))
+        .await
+        .unwrap();
     assert_eq!((time_to_live.granted_ttl, time_to_live.keys.len()), (2, 1));
     assert!(time_to_live.ttl >= 0);
 
@@ -148,7 +161,10 @@ async fn leases_can_be_renewed_through_any_member_and_survive_a_leader_change() 
     let new = cluster.leader().await;
     assert_eq!(get_local(&new, "a").await, Some("1".into()));
     eventually("the expiry", async || get(&new, "a").await == Ok(None)).await;
-    assert_eq!(within(new.keep_alive(LeaseId(lease), &caller)).await, Ok(0));
+    assert_eq!(
+        within(new.leases().renew_one(LeaseId(lease), &caller)).await,
+        Ok(0)
+    );
 }
 
 /// Catches leases that never end because each restart gives them their full TTL.
@@ -160,7 +176,7 @@ async fn leases_keep_their_remaining_time_when_the_leader_stops_in_order() {
         let id = grant(&cluster.leader().await, 1000).await;
         let remaining = async |node: &Handle| {
             let request = pb::LeaseTimeToLiveRequest { id, keys: false };
-            within(node.time_to_live(request, &Caller::anonymous()))
+            within(node.leases().time_to_live(request, &Caller::anonymous()))
                 .await
                 .unwrap()
                 .ttl
@@ -195,17 +211,17 @@ async fn a_cluster_grows_by_a_learner_that_is_promoted() {
     let first = cluster.node(1).clone();
     put(&first, "a", "1").await.unwrap();
 
-    let added = within(first.member_add(member(2).peer_urls, true, &caller))
+    let added = within(first.members().add(member(2).peer_urls, true, &caller))
         .await
         .unwrap();
     let id = added.member.unwrap().id;
     assert_eq!(added.members.len(), 2);
-    let too_many = within(first.member_add(member(3).peer_urls, true, &caller)).await;
+    let too_many = within(first.members().add(member(3).peer_urls, true, &caller)).await;
     assert_eq!(
         too_many.map(|_| ()),
         Err(Error::Rejected(Rejection::TooManyLearners))
     );
-    let early = within(first.member_promote(MemberId(id), &caller, None)).await;
+    let early = within(first.members().promote(MemberId(id), &caller, None)).await;
     assert_eq!(
         early.map(|_| ()),
         Err(Error::Rejected(Rejection::LearnerNotReady))
@@ -219,7 +235,7 @@ async fn a_cluster_grows_by_a_learner_that_is_promoted() {
     assert_eq!(result, Err(Error::Rejected(Rejection::NotSupportedForLearner)));
 
     eventually("the promotion", async || {
-        within(first.member_promote(MemberId(id), &caller, None))
+        within(first.members().promote(MemberId(id), &caller, None))
             .await
             .is_ok()
     })
@@ -227,19 +243,21 @@ async fn a_cluster_grows_by_a_learner_that_is_promoted() {
     eventually("a voter", async || !learner.is_learner()).await;
     put(&learner, "a", "2").await.unwrap();
     assert_eq!(get(&first, "a").await, Ok(Some("2".into())));
-    let voter = within(first.member_promote(MemberId(id), &caller, None)).await;
+    let voter = within(first.members().promote(MemberId(id), &caller, None)).await;
     assert_eq!(
         voter.map(|_| ()),
         Err(Error::Rejected(Rejection::MemberNotLearner))
     );
 
     let urls = vec!["http://elsewhere:2380".to_owned()];
-    let updated = within(first.member_update(MemberId(id), urls.clone(), &caller))
+    let updated = within(first.members().update(MemberId(id), urls.clone(), &caller))
         .await
         .unwrap();
     assert_eq!(updated.member.unwrap().peer_urls, urls);
 
-    within(first.member_remove(MemberId(id), &caller)).await.unwrap();
+    within(first.members().remove(MemberId(id), &caller))
+        .await
+        .unwrap();
     assert_eq!(within(learner.stopped()).await, Ok(()));
     assert!(learner.is_removed());
     put(&first, "a", "3").await.unwrap();
@@ -279,7 +297,7 @@ async fn a_lagging_member_gets_a_snapshot() {
     eventually("the snapshot", async || get_local(&late, "k99").await.is_some()).await;
     // The leases of a snapshot follow its keys.
     eventually("the lease", async || {
-        late.leases(&Caller::anonymous()) == Ok(vec![LeaseId(lease)])
+        late.leases().list(&Caller::anonymous()) == Ok(vec![LeaseId(lease)])
     })
     .await;
 
@@ -310,7 +328,7 @@ async fn force_new_cluster_keeps_only_the_survivor() {
     }
     let alone = cluster.run_on(1, |_, resources| resources.force_new_cluster = true);
     within(alone.ready()).await;
-    let members = within(alone.members(true, &caller)).await.unwrap();
+    let members = within(alone.members().list(true, &caller)).await.unwrap();
     assert_eq!(members.iter().map(|member| member.id).collect::<Vec<_>>(), [1]);
     assert_eq!(get(&alone, "a").await, Ok(Some("1".into())));
     put(&alone, "a", "2").await.unwrap();
@@ -339,7 +357,7 @@ async fn without_a_quorum_requests_time_out() {
     // Renewals succeed until another leader could have been elected.
     let renewals = async {
         loop {
-            if let Err(error) = survivor.keep_alive(lease, &caller).await {
+            if let Err(error) = survivor.leases().renew_one(lease, &caller).await {
                 return error;
             }
         }
@@ -378,7 +396,7 @@ async fn a_corrupt_member_raises_the_alarm() {
         get_local(cluster.node(bad.0), "a").await.as_deref() == Some("9")
     })
     .await;
-    within(cluster.node(bad.0).check_initial_corruption())
+    within(cluster.node(bad.0).maintenance().check_initial_corruption())
         .await
         .unwrap();
     cluster.stop(bad.0).await;
@@ -386,12 +404,12 @@ async fn a_corrupt_member_raises_the_alarm() {
     let node = cluster.run(bad.0, checked);
     within(node.ready()).await;
     assert!(matches!(
-        within(node.check_initial_corruption()).await,
+        within(node.maintenance().check_initial_corruption()).await,
         Err(Error::Fault(_))
     ));
 
     let leader = cluster.leader().await;
-    leader.start_corruption_checks();
+    leader.maintenance().start_corruption_checks();
     eventually("the alarm", async || leader.alarms().corrupt()).await;
     let alarms = leader.alarms().list(pb::AlarmType::Corrupt as i32);
     assert_eq!(

@@ -20,7 +20,7 @@ async fn a_put_can_be_read() {
 
     let header = node.header();
     assert_eq!((header.cluster_id, header.member_id, header.revision), (7, 1, 3));
-    let members = node.members(true, &Caller::anonymous()).await.unwrap();
+    let members = node.members().list(true, &Caller::anonymous()).await.unwrap();
     assert_eq!(members.len(), 1);
     assert_eq!(
         (members[0].name.as_str(), members[0].client_urls.len()),
@@ -30,7 +30,7 @@ async fn a_put_can_be_read() {
         node.cluster_version().as_deref() == Some("3.7.0")
     })
     .await;
-    let status = node.status(&Caller::anonymous()).unwrap();
+    let status = node.maintenance().status(&Caller::anonymous()).unwrap();
     assert_eq!(
         (status.leader, status.errors.len(), status.version.as_str()),
         (1, 0, "3.7.1")
@@ -56,7 +56,7 @@ async fn a_restart_restores_all_data() {
     within(node.ready()).await;
     assert_eq!(get(&node, "a").await, Ok(Some("2".into())));
     assert!(node.applied() > applied_before);
-    assert_eq!(node.leases(&Caller::anonymous()), Ok(vec![LeaseId(lease)]));
+    assert_eq!(node.leases().list(&Caller::anonymous()), Ok(vec![LeaseId(lease)]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -82,17 +82,27 @@ async fn an_expired_lease_deletes_its_keys() {
     put_with_lease(node, "kept", "1", kept).await.unwrap();
     let caller = Caller::anonymous();
     eventually("the expiry", async || {
-        assert_eq!(within(node.keep_alive(LeaseId(kept), &caller)).await, Ok(1));
+        assert_eq!(
+            within(node.leases().renew_one(LeaseId(kept), &caller)).await,
+            Ok(1)
+        );
         get_local(node, "mortal").await.is_none()
     })
     .await;
     assert_eq!(get_local(node, "kept").await, Some("1".into()));
-    assert_eq!(within(node.keep_alive(LeaseId(lease), &caller)).await, Ok(0));
+    assert_eq!(
+        within(node.leases().renew_one(LeaseId(lease), &caller)).await,
+        Ok(0)
+    );
 
     let request = |id| pb::LeaseTimeToLiveRequest { id, keys: true };
-    let expired = within(node.time_to_live(request(lease), &caller)).await.unwrap();
+    let expired = within(node.leases().time_to_live(request(lease), &caller))
+        .await
+        .unwrap();
     assert_eq!((expired.ttl, expired.granted_ttl), (-1, 0));
-    let existing = within(node.time_to_live(request(kept), &caller)).await.unwrap();
+    let existing = within(node.leases().time_to_live(request(kept), &caller))
+        .await
+        .unwrap();
     assert_eq!(
         (existing.granted_ttl, &existing.keys[..]),
         (1, &[bytes::Bytes::from("kept")][..])
@@ -116,7 +126,7 @@ async fn read_only_transactions_append_no_entry() {
         success: vec![range],
         ..Default::default()
     };
-    let response = within(node.txn(request.clone(), &Caller::anonymous()))
+    let response = within(node.keys().txn(request.clone(), &Caller::anonymous()))
         .await
         .unwrap();
     assert!(response.succeeded && response.responses.len() == 1);
@@ -129,7 +139,9 @@ async fn read_only_transactions_append_no_entry() {
         success: vec![nested],
         ..Default::default()
     };
-    within(node.txn(request, &Caller::anonymous())).await.unwrap();
+    within(node.keys().txn(request, &Caller::anonymous()))
+        .await
+        .unwrap();
     assert!(node.applied() > before);
 }
 
@@ -181,8 +193,8 @@ async fn exceeding_the_quota_raises_the_alarm_and_rejects_writes() {
         revision: node.header().revision,
         physical: true,
     };
-    within(node.compact(request, &caller)).await.unwrap();
-    within(node.defragment(&caller)).await.unwrap();
+    within(node.keys().compact(request, &caller)).await.unwrap();
+    within(node.maintenance().defragment(&caller)).await.unwrap();
     assert_eq!(
         put(node, "b", "1").await,
         Err(Error::Rejected(Rejection::NoSpace))
@@ -192,7 +204,7 @@ async fn exceeding_the_quota_raises_the_alarm_and_rejects_writes() {
         member_id: 1,
         alarm: pb::AlarmType::Nospace as i32,
     };
-    within(node.alarm(request, &caller)).await.unwrap();
+    within(node.maintenance().alarm(request, &caller)).await.unwrap();
     put(node, "b", "1").await.unwrap();
 }
 
@@ -211,14 +223,16 @@ async fn the_alarm_is_cleared_once_compaction_has_freed_space() {
         node.alarms().no_space()
     })
     .await;
-    let size = |node: &Handle| node.status(&Caller::anonymous()).unwrap().db_size;
+    let size = |node: &Handle| node.maintenance().status(&Caller::anonymous()).unwrap().db_size;
     assert!(size(node) > 180_000);
 
     let request = pb::CompactionRequest {
         revision: node.header().revision,
         physical: true,
     };
-    within(node.compact(request, &Caller::anonymous())).await.unwrap();
+    within(node.keys().compact(request, &Caller::anonymous()))
+        .await
+        .unwrap();
     eventually("the end of the alarm", async || !node.alarms().no_space()).await;
     assert!(size(node) < 40_000, "freed space is still charged");
     put(node, "b", "1").await.unwrap();
@@ -229,7 +243,9 @@ async fn the_alarm_is_cleared_once_compaction_has_freed_space() {
         member_id: 99,
         alarm: pb::AlarmType::Nospace as i32,
     };
-    within(node.alarm(request, &Caller::anonymous())).await.unwrap();
+    within(node.maintenance().alarm(request, &Caller::anonymous()))
+        .await
+        .unwrap();
     eventually("the end of the alarm", async || !node.alarms().no_space()).await;
 }
 
@@ -259,13 +275,13 @@ async fn a_stop_ends_the_pause_of_a_compaction() {
     for _ in 0..10 {
         put(&node, "a", "x").await.unwrap();
     }
-    let in_use = |node: &Handle| node.status(&caller).unwrap().db_size_in_use;
+    let in_use = |node: &Handle| node.maintenance().status(&caller).unwrap().db_size_in_use;
     let before = in_use(&node);
     let request = pb::CompactionRequest {
         revision: 8,
         physical: false,
     };
-    within(node.compact(request, &caller)).await.unwrap();
+    within(node.keys().compact(request, &caller)).await.unwrap();
     eventually("a first step", async || in_use(&node) < before).await;
     cluster.stop(1).await;
 }
@@ -283,9 +299,9 @@ async fn a_start_defragments_if_enough_space_is_free() {
         revision: node.header().revision,
         physical: true,
     };
-    within(node.compact(request, &caller)).await.unwrap();
+    within(node.keys().compact(request, &caller)).await.unwrap();
     let free = |node: &Handle| {
-        let status = node.status(&caller).unwrap();
+        let status = node.maintenance().status(&caller).unwrap();
         status.db_size - status.db_size_in_use
     };
     let freeable = free(&node);
@@ -317,7 +333,9 @@ async fn enable_authentication(node: &Handle) {
     for name in ["root", "ada"] {
         let request = pb::AuthUserAddRequest {
             name: name.to_owned(),
-            hashed_password: within(node.hash_password(format!("{name}'s"))).await.unwrap(),
+            hashed_password: within(node.logins().hash_password(format!("{name}'s")))
+                .await
+                .unwrap(),
             ..Default::default()
         };
         within(node.propose(Request::AuthUserAdd(request), &anonymous))
@@ -364,12 +382,12 @@ async fn a_user_without_a_role_exhausts_neither_the_quota_nor_the_memory() {
     }
     let lease = pb::LeaseGrantRequest { ttl: 3600, id: 0 };
     let mut granted = 0;
-    while within(node.lease_grant(lease, &ada)).await.is_ok() {
+    while within(node.leases().grant(lease, &ada)).await.is_ok() {
         granted += 1;
         assert!(granted < 1000, "the leases have no limit");
     }
     assert!(granted > 100);
-    within(node.lease_grant(lease, &root)).await.unwrap();
+    within(node.leases().grant(lease, &root)).await.unwrap();
     within(node.propose(put(1), &root)).await.unwrap();
     assert!(!node.alarms().no_space());
     within(node.propose(put(1 << 20), &root)).await.unwrap_err();
@@ -390,13 +408,13 @@ async fn authenticated_users_get_only_their_permissions() {
             name: name.to_owned(),
             password: password.to_owned(),
         };
-        within(node.authenticate(request, None)).await
+        within(node.logins().authenticate(request, None)).await
     };
     let failed = Err(Error::Rejected(Rejection::AuthFailed));
     assert_eq!(log_in("ada", "wrong").await.map(|_| ()), failed);
     assert_eq!(log_in("nobody", "wrong").await.map(|_| ()), failed);
     let token = log_in("root", "root's").await.unwrap().token;
-    let root = within(node.identify(&token)).await.unwrap();
+    let root = within(node.logins().identify(&token)).await.unwrap();
     assert_eq!(root.username, "root");
     let request = Request::Put(pb::PutRequest {
         key: "a".into(),
@@ -407,15 +425,15 @@ async fn authenticated_users_get_only_their_permissions() {
         Ok(Response::Put(_))
     ));
     let token = log_in("ada", "ada's").await.unwrap().token;
-    let ada = within(node.identify(&token)).await.unwrap();
+    let ada = within(node.logins().identify(&token)).await.unwrap();
     let denied = Err(Error::Rejected(Rejection::PermissionDenied));
     assert_eq!(within(node.propose(request, &ada)).await, denied);
     assert_eq!(
-        node.authorize_root(&ada),
+        node.logins().authorize_root(&ada),
         Err(Error::Rejected(Rejection::PermissionDenied))
     );
-    assert_eq!(node.authorize_user(&ada), Ok(()));
-    let forged = within(node.identify("abcdefghijklmnop.1")).await;
+    assert_eq!(node.logins().authorize_user(&ada), Ok(()));
+    let forged = within(node.logins().identify("abcdefghijklmnop.1")).await;
     assert_eq!(forged.unwrap_err(), Error::Rejected(Rejection::InvalidAuthToken));
 }
 

@@ -51,7 +51,8 @@ impl Inbox for NodeInbox {
 
     fn verify_snapshot(&self, dir: &Path) -> Result<(), String> {
         let node = self.node.upgrade().ok_or(Rejection::Stopped.message())?;
-        node.verify_received_snapshot(dir)
+        node.maintenance()
+            .verify_received_snapshot(dir)
             .map_err(|error| error.to_string())
     }
 

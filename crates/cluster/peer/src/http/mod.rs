@@ -144,8 +144,8 @@ pub(crate) fn respond(
                 .insert(ALLOW, HeaderValue::from_static("GET"));
             response
         }
-        CAPABILITIES_PATH => json(&node.map(|node| node.capabilities())),
-        HISTORY_QUOTA_PATH => json(&node.and_then(|node| node.history_quota())),
+        CAPABILITIES_PATH => json(&node.map(|node| node.maintenance().capabilities())),
+        HISTORY_QUOTA_PATH => json(&node.and_then(|node| node.maintenance().history_quota())),
         STORE_ENGINE_PATH => json(&local.store_engine()),
         STORE_FORMAT_PATH => json(&node::STORE_FORMAT),
         "/version" => json(&local.versions(&own.version)),

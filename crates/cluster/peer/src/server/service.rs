@@ -87,7 +87,7 @@ impl Diagnosis for Service {
 impl Logins for Service {
     async fn tokens(&self, request: Request<TokensRequest>) -> Result<Response<TokensResponse>, Status> {
         self.authenticate(&request)?;
-        let list = async |node: Handle| node.tokens_for_peer(request.into_inner()).await;
+        let list = async |node: Handle| node.logins().tokens_for_peer(request.into_inner()).await;
         into_response(self.local.ask(list).await)
     }
 }
@@ -184,7 +184,7 @@ impl Peer for Service {
         let ids = Vec::from_iter(request.into_inner().ids.into_iter().map(LeaseId));
         let ttls = self
             .local
-            .ask(async |node| node.keep_alives_as_leader(&ids).await)
+            .ask(async |node| node.leases().renew_as_leader(&ids).await)
             .await;
         into_response(ttls.map(|ttls| LeaseKeepAlivesResponse { ttls }))
     }
@@ -194,7 +194,7 @@ impl Peer for Service {
         request: Request<pb::LeaseTimeToLiveRequest>,
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
         self.authenticate(&request)?;
-        let find = async |node: Handle| node.time_to_live_as_leader(request.into_inner()).await;
+        let find = async |node: Handle| node.leases().time_to_live_as_leader(request.into_inner()).await;
         into_response(self.local.ask(find).await)
     }
 
@@ -205,7 +205,7 @@ impl Peer for Service {
         self.authenticate(&request)?;
         let learner = MemberId(request.into_inner().id);
         let promote = async |node: Handle| {
-            let members = node.member_promote_as_leader(learner).await?.members;
+            let members = node.members().promote_as_leader(learner).await?.members;
             let header = Some(node.header());
             Ok(pb::MemberPromoteResponse { header, members })
         };
@@ -238,7 +238,7 @@ impl Peer for Service {
     ) -> Result<Response<pb::HashKvResponse>, Status> {
         self.authenticate(&request)?;
         let revision = Revision(request.into_inner().revision);
-        let hash = async |node: Handle| node.hash_kv_unchecked(revision).await;
+        let hash = async |node: Handle| node.maintenance().hash_kv_unchecked(revision).await;
         into_response(self.local.ask(hash).await)
     }
 }
@@ -253,7 +253,7 @@ impl LeaseHandover for Service {
         let HandOverRequest { term, leases } = request.into_inner();
         let decode = |lease: RemainingTime| (LeaseId(lease.id), Duration::from_millis(lease.milliseconds));
         let leases = leases.into_iter().map(decode).collect();
-        let inherit = async |node: Handle| Ok(node.inherit_leases(&node::LeaseHandover { term, leases }));
+        let inherit = async |node: Handle| Ok(node.leases().inherit(&node::LeaseHandover { term, leases }));
         let accepted = self.local.ask(inherit).await;
         into_response(accepted.map(|accepted| HandOverResponse { accepted }))
     }

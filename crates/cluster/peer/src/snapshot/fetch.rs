@@ -242,8 +242,12 @@ async fn supply(
             .await
             .map_err(|error| error.to_string())?;
         let node = local.node.upgrade().ok_or(Rejection::Stopped.message())?;
-        let checkpoint =
-            node.store_for_repair_on(engine, wanted.member, wanted.index_min, wanted.needs_new_entry);
+        let checkpoint = node.maintenance().store_for_repair(
+            engine,
+            wanted.member,
+            wanted.index_min,
+            wanted.needs_new_entry,
+        );
         let checkpoint = checkpoint.await.map_err(|error| error.to_string())?;
         let dir = checkpoint.path().to_owned();
         let files = blocking(move || list(&dir))

@@ -36,7 +36,7 @@ async fn forwarded_requests_return_the_response() {
     let response = response.expect("response");
     assert_eq!((response.id, response.granted_ttl), (7, 700));
     let hash = patiently(async || a.peers.hash_kv(b.id, Revision(1)).await).await;
-    let own = leader.node.hash_kv_unchecked(Revision(1)).await;
+    let own = leader.node.maintenance().hash_kv_unchecked(Revision(1)).await;
     assert_eq!(hash.expect("response"), own.expect("a hash"));
 }
 

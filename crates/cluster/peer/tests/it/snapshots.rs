@@ -469,5 +469,5 @@ async fn a_store_for_a_repair_is_fetched_or_refused_with_a_reason() {
         read(&dir).values().map(|file| file.len() as u64).sum::<u64>(),
         bytes
     );
-    assert_eq!(leader.node.verify_received_snapshot(&dir), Ok(()));
+    assert_eq!(leader.node.maintenance().verify_received_snapshot(&dir), Ok(()));
 }

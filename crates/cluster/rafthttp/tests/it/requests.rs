@@ -84,7 +84,12 @@ async fn promotions_return_the_members() {
 async fn hashes_are_exchanged() {
     let leader = Leader::start(2).await;
     let (a, b) = follower_of(&leader).await;
-    let own = leader.node.hash_kv_unchecked(Revision(1)).await.expect("a hash");
+    let own = leader
+        .node
+        .maintenance()
+        .hash_kv_unchecked(Revision(1))
+        .await
+        .expect("a hash");
     let hash = a.peers.hash_kv(b.id, Revision(1)).await.expect("hash");
     assert_eq!(
         (hash.hash, hash.hash_revision, hash.compact_revision),

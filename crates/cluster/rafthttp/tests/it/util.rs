@@ -371,7 +371,8 @@ impl Leader {
     pub async fn grant(&self, id: i64) {
         let request = model::pb::etcdserverpb::LeaseGrantRequest { id, ttl: id * 100 };
         self.node
-            .lease_grant(request, &self.node.root())
+            .leases()
+            .grant(request, &self.node.root())
             .await
             .expect("a lease");
     }
@@ -379,7 +380,12 @@ impl Leader {
     /// Adds a learner that never starts.
     pub async fn add_learner(&self) -> MemberId {
         let (urls, root) = (vec!["http://b:2380".to_owned()], self.node.root());
-        let added = self.node.member_add(urls, true, &root).await.expect("a learner");
+        let added = self
+            .node
+            .members()
+            .add(urls, true, &root)
+            .await
+            .expect("a learner");
         MemberId(added.member.expect("the learner").id)
     }
 

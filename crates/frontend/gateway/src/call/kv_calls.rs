@@ -157,7 +157,7 @@ impl KvCalls {
         let message = match kind {
             RequestKind::Range => {
                 let range = pb::RangeRequest::decode(message).ok()?;
-                let must_wait = range.serializable && shared.node.is_ahead(&range);
+                let must_wait = range.serializable && shared.node.keys().is_ahead(&range);
                 (reads_one_key(&range) && !must_wait).then_some(RequestMessage::Range(range))?
             }
             RequestKind::Txn if operations_if_large(message).is_some() => return None,

@@ -142,7 +142,7 @@ impl KvCalls {
         let mut later = reads.split_off(reads.len().min(READS_PER_POLL));
         let node = &self.connection.rpc_thread.shared.node;
         for (read, permit) in reads.extract_if(.., |(read, _)| !reads_newest_version(&read.request)) {
-            let response = node.range_now(&permit, &read.request, &read.caller);
+            let response = node.keys().range_now(&permit, &read.request, &read.caller);
             self.count_read(&read, response.as_ref().map_or(0, Message::encoded_len));
             self.respond_to_read(read, response.map_err(status), responses);
         }
@@ -169,7 +169,7 @@ impl KvCalls {
         let header = shared.header();
         // No code stands for a response that waits for memory.
         let mut ends = vec![(Some(Code::Unknown), 0, 0); keys.len()];
-        shared.node.get_now(&keys, &mut |position, version| {
+        shared.node.keys().get_now(&keys, &mut |position, version| {
             let call = &reads[position].0.call;
             let len = version
                 .as_ref()

@@ -50,7 +50,7 @@ impl PermissionCheck {
 
     /// Fails if the user has lost the permission.
     pub fn run(&mut self, shared: &Shared) -> Result<(), Status> {
-        if shared.node.is_current_weak_auth(&self.auth) {
+        if shared.node.logins().is_current_weak_auth(&self.auth) {
             return Ok(());
         }
         let auth = shared.node.auth();

@@ -220,7 +220,7 @@ fn hold_token(
         return None;
     }
     match Credentials::from_headers(request.headers(), request.extensions()) {
-        Credentials::Token(token) => connection.rpc_thread.shared.node.hold_token(&token),
+        Credentials::Token(token) => connection.rpc_thread.shared.node.logins().hold_token(&token),
         _ => None,
     }
 }

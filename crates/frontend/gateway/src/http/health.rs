@@ -69,7 +69,7 @@ async fn read(shared: &Shared, serializable: bool) -> Result<(), String> {
         if !serializable {
             shared.node.read_barrier().await?;
         }
-        shared.node.range(request, &caller).await?;
+        shared.node.keys().range(request, &caller).await?;
         match serializable {
             true => Ok(()),
             false => shared.node.check_wal_responsive().await,

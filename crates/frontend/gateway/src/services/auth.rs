@@ -83,14 +83,14 @@ macro_rules! commands {
                 let memory = request.extensions().get::<Arc<ConnectionMemory>>();
                 let client = memory.and_then(|memory| memory.client());
                 let is_go_client = request.metadata().contains_key("client-api-version");
-                if self.0.node.are_logins_congested() {
+                if self.0.node.logins().are_congested() {
                     self.0.memory.saturation().reach(Limit::Logins);
                 }
                 let user = request.get_ref().name.clone();
                 let address = address_of(&request).to_owned();
                 let login = match is_status_login(request.metadata().as_ref()) {
-                    true => self.0.node.authenticate_for_status(request.into_inner(), client).await,
-                    false => self.0.node.authenticate(request.into_inner(), client).await,
+                    true => self.0.node.logins().authenticate_for_status(request.into_inner(), client).await,
+                    false => self.0.node.logins().authenticate(request.into_inner(), client).await,
                 };
                 if let Err(node::Error::Rejected(cause @ (Rejection::AuthFailed | Rejection::NoPasswordUser))) = &login {
                     self.0.record_login(&address, &user, *cause);
@@ -115,7 +115,7 @@ macro_rules! commands {
                     if password.is_empty() && !user.name.is_empty() {
                         return Err(Status::invalid_argument(EMPTY_PASSWORD));
                     }
-                    user.hashed_password = self.0.node.hash_password(password).await.map_err(status)?;
+                    user.hashed_password = self.0.node.logins().hash_password(password).await.map_err(status)?;
                 }
                 respond!(self, request, AuthUserAdd)
             }
@@ -146,7 +146,7 @@ macro_rules! commands {
                     return Err(Status::invalid_argument(EMPTY_NEW_PASSWORD));
                 }
                 if !password.is_empty() {
-                    user.hashed_password = self.0.node.hash_password(password).await.map_err(status)?;
+                    user.hashed_password = self.0.node.logins().hash_password(password).await.map_err(status)?;
                 }
                 respond!(self, request, AuthUserChangePassword)
             }

@@ -33,7 +33,7 @@ impl cluster_server::Cluster for Cluster {
         request: Request<pb::MemberAddRequest>,
     ) -> Result<Response<pb::MemberAddResponse>, Status> {
         let peer_urls = &request.get_ref().peer_urls;
-        self.0.node.check_peer_urls(peer_urls).map_err(status)?;
+        self.0.node.members().check_peer_urls(peer_urls).map_err(status)?;
         let caller = self.0.caller(&request).await?;
         let pb::MemberAddRequest {
             peer_urls,
@@ -42,7 +42,8 @@ impl cluster_server::Cluster for Cluster {
         let change = self
             .0
             .node
-            .member_add(peer_urls, is_learner, &caller)
+            .members()
+            .add(peer_urls, is_learner, &caller)
             .await
             .map_err(status)?;
         Ok(Response::new(pb::MemberAddResponse {
@@ -58,7 +59,7 @@ impl cluster_server::Cluster for Cluster {
     ) -> Result<Response<pb::MemberRemoveResponse>, Status> {
         let caller = self.0.caller(&request).await?;
         let id = MemberId(request.get_ref().id);
-        let change = self.0.node.member_remove(id, &caller).await.map_err(status)?;
+        let change = self.0.node.members().remove(id, &caller).await.map_err(status)?;
         Ok(Response::new(pb::MemberRemoveResponse {
             header: self.header(),
             members: change.members,
@@ -74,7 +75,8 @@ impl cluster_server::Cluster for Cluster {
         let change = self
             .0
             .node
-            .member_update(MemberId(id), peer_urls, &caller)
+            .members()
+            .update(MemberId(id), peer_urls, &caller)
             .await
             .map_err(status)?;
         Ok(Response::new(pb::MemberUpdateResponse {
@@ -92,7 +94,13 @@ impl cluster_server::Cluster for Cluster {
         if linearizable {
             self.0.quorum_loss.check()?;
         }
-        let members = self.0.node.members(linearizable, &caller).await.map_err(status)?;
+        let members = self
+            .0
+            .node
+            .members()
+            .list(linearizable, &caller)
+            .await
+            .map_err(status)?;
         Ok(Response::new(pb::MemberListResponse {
             header: self.header(),
             members,
@@ -112,7 +120,8 @@ impl cluster_server::Cluster for Cluster {
         let change = self
             .0
             .node
-            .member_promote(id, &caller, token)
+            .members()
+            .promote(id, &caller, token)
             .await
             .map_err(status)?;
         Ok(Response::new(pb::MemberPromoteResponse {

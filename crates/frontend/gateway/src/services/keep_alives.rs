@@ -172,8 +172,8 @@ impl KeepAlives {
             // the one in the header.
             let header = shared.header();
             let ttls = match can_wait {
-                true => shared.node.keep_alives_in_batch(&ids, &caller).await,
-                false => shared.node.keep_alives(&ids, &caller).await,
+                true => shared.node.leases().renew_periodic(&ids, &caller).await,
+                false => shared.node.leases().renew(&ids, &caller).await,
             };
             let ttls = ttls.map_err(status)?;
             let client = client.with_user(&caller.username);

@@ -37,7 +37,11 @@ impl Kv {
         let read = |meter: Arc<dyn ReadMemory>| async move {
             let mut caller = self.admit_range(request).await?;
             caller.memory = Some(meter);
-            let response = shared.node.range_wire(request.get_ref().clone(), &caller).await;
+            let response = shared
+                .node
+                .keys()
+                .range_wire(request.get_ref().clone(), &caller)
+                .await;
             response.map_err(|error| shared.quorum_loss.read_status(error))
         };
         match memory.read_in_turn(read).await {
@@ -174,6 +178,7 @@ impl Kv {
         caller.memory = memory;
         let mut response = shared
             .node
+            .keys()
             .txn(request.into_inner(), &caller)
             .await
             .map_err(single_proposal_status)?;
@@ -283,6 +288,7 @@ impl kv_server::Kv for Kv {
         let shared = &*self.0;
         let mut response = shared
             .node
+            .keys()
             .range(request.into_inner(), &caller)
             .await
             .map_err(|error| self.0.quorum_loss.read_status(error))?;
@@ -310,6 +316,7 @@ impl kv_server::Kv for Kv {
             caller.memory = memory.map(|memory| memory.meter());
             let mut response = shared
                 .node
+                .keys()
                 .range(request, &caller)
                 .await
                 .map_err(|error| self.0.quorum_loss.read_status(error))?;
@@ -322,6 +329,7 @@ impl kv_server::Kv for Kv {
         }
         let view = shared
             .node
+            .keys()
             .range_view(&request, &caller)
             .await
             .map_err(single_proposal_status)?;
@@ -352,6 +360,7 @@ impl kv_server::Kv for Kv {
         let caller = shared.caller(&request).await?;
         let mut response = shared
             .node
+            .keys()
             .compact(request.into_inner(), &caller)
             .await
             .map_err(single_proposal_status)?;

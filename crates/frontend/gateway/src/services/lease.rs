@@ -44,7 +44,8 @@ impl lease_server::Lease for Lease {
         let mut response = self
             .0
             .node
-            .lease_grant(request.into_inner(), &caller)
+            .leases()
+            .grant(request.into_inner(), &caller)
             .await
             .map_err(single_proposal_status)?;
         self.0.note_owner(&client, [LeaseId(response.id)], false);
@@ -62,7 +63,8 @@ impl lease_server::Lease for Lease {
         let mut response = self
             .0
             .node
-            .lease_revoke(id, &caller)
+            .leases()
+            .revoke(id, &caller)
             .await
             .map_err(single_proposal_status)?;
         self.0.fill(&mut response.header);
@@ -86,13 +88,14 @@ impl lease_server::Lease for Lease {
         let caller = self.0.caller(&request).await?;
         attribute_to(&caller.username);
         let bytes = match request.get_ref() {
-            request if request.keys => self.0.node.leased_key_bytes(LeaseId(request.id)),
+            request if request.keys => self.0.node.leases().key_bytes(LeaseId(request.id)),
             _ => 0,
         };
         let _charge = lists::reserve(lists::memory_of(&request), bytes).await?;
         let mut response = self
             .0
             .node
+            .leases()
             .time_to_live(request.into_inner(), &caller)
             .await
             .map_err(status)?;
@@ -107,7 +110,7 @@ impl lease_server::Lease for Lease {
         let caller = self.0.caller(&request).await?;
         attribute_to(&caller.username);
         self.0.node.catch_up_with_followers().await;
-        let leases = self.0.node.leases(&caller).map_err(status)?;
+        let leases = self.0.node.leases().list(&caller).map_err(status)?;
         Ok(Response::new(pb::LeaseLeasesResponse {
             header: Some(self.0.header()),
             leases: leases

@@ -28,6 +28,7 @@ impl maintenance_server::Maintenance for Maintenance {
         let mut response = self
             .0
             .node
+            .maintenance()
             .alarm(request.into_inner(), &caller)
             .await
             .map_err(status)?;
@@ -45,7 +46,7 @@ impl maintenance_server::Maintenance for Maintenance {
     ) -> Result<Response<pb::StatusResponse>, Status> {
         let caller = self.0.caller_of(Rpc::Status, &request).await?;
         self.0.node.wait_for_early_commits().await;
-        let mut response = self.0.node.status(&caller).map_err(status)?;
+        let mut response = self.0.node.maintenance().status(&caller).map_err(status)?;
         self.0.fill(&mut response.header);
         let mut response = Response::new(response);
         // The response itself is that of etcd. Tools need this to tell the members of a mixed cluster apart.
@@ -69,7 +70,7 @@ impl maintenance_server::Maintenance for Maintenance {
 
     async fn hash(&self, request: Request<pb::HashRequest>) -> Result<Response<pb::HashResponse>, Status> {
         let caller = self.0.root_caller(&request).await?;
-        let mut response = self.0.node.hash(&caller).await.map_err(status)?;
+        let mut response = self.0.node.maintenance().hash(&caller).await.map_err(status)?;
         self.0.fill(&mut response.header);
         Ok(Response::new(response))
     }
@@ -80,7 +81,13 @@ impl maintenance_server::Maintenance for Maintenance {
     ) -> Result<Response<pb::HashKvResponse>, Status> {
         let caller = self.0.root_caller(&request).await?;
         let revision = Revision(request.get_ref().revision);
-        let mut response = self.0.node.hash_kv(revision, &caller).await.map_err(status)?;
+        let mut response = self
+            .0
+            .node
+            .maintenance()
+            .hash_kv(revision, &caller)
+            .await
+            .map_err(status)?;
         self.0.fill(&mut response.header);
         Ok(Response::new(response))
     }
@@ -101,7 +108,13 @@ impl maintenance_server::Maintenance for Maintenance {
         if !(is_certified || self.0.node.auth().is_enabled() || self.0.options.snapshots_without_quorum) {
             confirm_no_login_is_needed(&self.0.node).await?;
         }
-        let (source, warning) = self.0.node.snapshot_with_warning(&caller).await.map_err(status)?;
+        let (source, warning) = self
+            .0
+            .node
+            .maintenance()
+            .snapshot_with_warning(&caller)
+            .await
+            .map_err(status)?;
         let mut response = Response::new(snapshot::blobs(Arc::clone(&self.0), source, writer).await?);
         if let Some(warning) = warning {
             let warning = tonic::metadata::MetadataValue::from_static(warning);
@@ -116,7 +129,12 @@ impl maintenance_server::Maintenance for Maintenance {
     ) -> Result<Response<pb::MoveLeaderResponse>, Status> {
         let caller = self.0.root_caller(&request).await?;
         let target = MemberId(request.get_ref().target_id);
-        self.0.node.move_leader(target, &caller).await.map_err(status)?;
+        self.0
+            .node
+            .members()
+            .move_leader(target, &caller)
+            .await
+            .map_err(status)?;
         Ok(Response::new(pb::MoveLeaderResponse { header: None }))
     }
 
@@ -128,6 +146,7 @@ impl maintenance_server::Maintenance for Maintenance {
         let mut response = self
             .0
             .node
+            .maintenance()
             .downgrade(request.into_inner(), &caller)
             .await
             .map_err(status)?;
@@ -153,7 +172,12 @@ async fn confirm_no_login_is_needed(node: &node::Handle) -> Result<(), Status> {
 async fn defragment_and_log(shared: Arc<Shared>, caller: node::Caller) -> Result<(), Status> {
     tracing::info!("starting defragment");
     let begin = Instant::now();
-    let result = shared.node.defragment(&caller).await.map_err(status);
+    let result = shared
+        .node
+        .maintenance()
+        .defragment(&caller)
+        .await
+        .map_err(status);
     match &result {
         Ok(()) => tracing::info!(took = ?begin.elapsed(), "finished defragment"),
         Err(error) => tracing::warn!(error = error.message(), "failed to defragment"),

@@ -119,7 +119,8 @@ impl WaitQueue {
         let granted = self
             .shared
             .node
-            .lease_grant(request, &self.caller)
+            .leases()
+            .grant(request, &self.caller)
             .await
             .map_err(status)?;
         Ok(LeaseId(granted.id))
@@ -177,7 +178,7 @@ impl WaitQueue {
         let (node, request) = (&self.shared.node, &request);
         let read = |meter: Option<Arc<dyn ReadMemory>>| {
             self.on_behalf(meter, move |caller| async move {
-                node.range(request.clone(), &caller).await
+                node.keys().range(request.clone(), &caller).await
             })
         };
         let mut response = match &self.memory {
@@ -193,10 +194,9 @@ impl WaitQueue {
         let (node, request) = (&self.shared.node, &request);
         let meter = self.memory.as_ref().map(ConnectionMemory::meter);
         let mut response = self
-            .on_behalf(
-                meter,
-                |caller| async move { node.txn(request.clone(), &caller).await },
-            )
+            .on_behalf(meter, |caller| async move {
+                node.keys().txn(request.clone(), &caller).await
+            })
             .await?;
         self.shared.fill(&mut response.header);
         Ok(response)

@@ -9,5 +9,5 @@ use node::Caller;
 pub(super) fn answer(shared: &Shared, request: &TxnRequest, caller: &Caller) -> Option<node::Result<()>> {
     let txn = restore_prefix::rehearsed(request)?;
     let validated = validate::txn(&txn, shared.options.txn_ops_max).map_err(node::Error::from);
-    Some(validated.and_then(|()| shared.node.rehearse_txn(txn, caller)))
+    Some(validated.and_then(|()| shared.node.keys().rehearse_txn(txn, caller)))
 }

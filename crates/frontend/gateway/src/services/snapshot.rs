@@ -44,7 +44,7 @@ pub(super) async fn blobs(
             "too many concurrent snapshots (maximum {SNAPSHOTS_MAX}); retry when one has finished"
         )));
     };
-    let (version, timer) = (source.version.clone(), shared.node.time_snapshot());
+    let (version, timer) = (source.version.clone(), shared.node.maintenance().time_snapshot());
     let prepare = move || {
         let compacted_bytes = source.view.compacted_bytes().map_err(io::Error::other)?;
         writer(source).map(|backup| (backup, compacted_bytes))

@@ -392,6 +392,10 @@ async fn check_permission(
         request.key.clone()
     };
     let keys = KeyRange::new(key, request.range_end.clone());
-    shared.node.authorize_watch(&keys, &caller).map_err(status)?;
+    shared
+        .node
+        .keys()
+        .authorize_watch(&keys, &caller)
+        .map_err(status)?;
     Ok(caller)
 }

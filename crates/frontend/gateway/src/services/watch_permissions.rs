@@ -95,7 +95,7 @@ impl WatchPermissions {
 
     /// Returns whether all watchers were checked since the last change of users and roles.
     pub fn is_current(&self, shared: &Shared) -> bool {
-        self.next.is_none() && shared.node.is_current_weak_auth(&self.auth)
+        self.next.is_none() && shared.node.logins().is_current_weak_auth(&self.auth)
     }
 
     /// Checks some watchers if users or roles have changed. Returns whether all are checked, or fails if the stream

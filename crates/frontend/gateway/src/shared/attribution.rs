@@ -198,7 +198,7 @@ impl Shared {
         let mut ledger = self.node.ledger().lock();
         for id in leases {
             ledger.served(id, Arc::clone(client), renewed, now, || {
-                self.node.read_leases(|leases| leases.contains(id))
+                self.node.leases().read(|leases| leases.contains(id))
             });
         }
     }

@@ -102,7 +102,7 @@ impl Shared {
                     && (status_login::accepts_token(method) || self.promotes_without_quorum(method))
                     && self.node.auth().is_enabled() =>
             {
-                self.node.identify_for_status(token).map_err(status)
+                self.node.logins().identify_for_status(token).map_err(status)
             }
             _ => self.identify_or_refuse(credentials, method.rules().quorum).await,
         }
@@ -138,7 +138,7 @@ impl Shared {
         };
         tokio::select! {
             biased;
-            result = self.node.identify(token) => result,
+            result = self.node.logins().identify(token) => result,
             true = is_from_the_future => Err(model::Rejection::InvalidAuthToken.into()),
         }
     }
@@ -158,14 +158,14 @@ impl Shared {
     }
 
     /// Authenticates the credentials. Returns `None` for a token that this member may not know yet; see
-    /// [`node::Handle::identify`].
+    /// [`node::Logins::identify`].
     pub fn identify_now(&self, credentials: &Credentials) -> Option<Result<Caller, Status>> {
         let rules = self.node.auth();
         if !rules.is_enabled() {
             return Some(Ok(Caller::anonymous()));
         }
         match credentials {
-            Credentials::Token(token) => Some(self.node.identify_now(token)?.map_err(status)),
+            Credentials::Token(token) => Some(self.node.logins().identify_now(token)?.map_err(status)),
             Credentials::Certificate(name) => Some(Ok(Caller {
                 username: name.to_string(),
                 auth_revision: rules.revision(),
@@ -201,7 +201,7 @@ impl Shared {
     /// Returns the caller. Fails early if the method requires root and the caller is not root.
     pub async fn root_caller<T>(&self, request: &tonic::Request<T>) -> Result<Caller, Status> {
         let caller = self.caller(request).await?;
-        self.node.authorize_root(&caller).map_err(status)?;
+        self.node.logins().authorize_root(&caller).map_err(status)?;
         Ok(caller)
     }
 }

@@ -41,7 +41,12 @@ async fn an_overtaken_write_needs_its_permission_and_its_password() {
     let server = Server::start().await;
     enable_auth(&server).await;
     let mut root = root(&server).await;
-    let ada = server.node.identify(&token(&server, "ada").await).await.unwrap();
+    let ada = server
+        .node
+        .logins()
+        .identify(&token(&server, "ada").await)
+        .await
+        .unwrap();
     let write = async || {
         server
             .node

@@ -241,7 +241,8 @@ async fn status_tokens_show_only_the_state_of_the_cluster() {
     let absent = vec!["http://127.0.0.1:1".into()];
     server
         .node
-        .member_add(absent, false, &server.node.root())
+        .members()
+        .add(absent, false, &server.node.root())
         .await
         .unwrap();
     within(server.node.leader_watch().wait_for(Option::is_none))

@@ -271,7 +271,7 @@ async fn large_revisions_are_fragmented_on_request() {
     };
     // Larger than the gateway accepts, so it is sent to the node directly.
     let caller = node::Caller::anonymous();
-    server.node.txn(txn, &caller).await.unwrap();
+    server.node.keys().txn(txn, &caller).await.unwrap();
     let mut count = 0;
     let mut fragments = 0;
     loop {

@@ -33,7 +33,7 @@ impl HistorySize {
         node: &node::Handle,
         is_stopping: impl Fn() -> bool + Send + 'static,
     ) -> Option<i64> {
-        let status = node.status(&node.root()).ok()?;
+        let status = node.maintenance().status(&node.root()).ok()?;
         let (in_use, quota, revision) = (
             status.db_size_in_use,
             status.db_size_quota,
@@ -42,7 +42,7 @@ impl HistorySize {
         if quota == 0 || in_use < quota / 4 * 3 {
             return None;
         }
-        if let Some(live) = node.live_size() {
+        if let Some(live) = node.maintenance().live_size() {
             return Some((in_use - live as i64).max(0));
         }
         let (mut state, begin) = (self.0.lock(), Instant::now());

@@ -29,7 +29,7 @@ impl Monitor {
         if !self.frontend.is_open() {
             return Some("member does not serve clients yet".into());
         }
-        for finding in self.node.findings() {
+        for finding in self.node.maintenance().findings() {
             match finding.kind() {
                 Kind::Settings => return Some(finding.detail),
                 Kind::BrokenLink => return Some("member cannot connect to the leader".into()),
@@ -43,7 +43,7 @@ impl Monitor {
     }
 
     fn findings(&self) -> Vec<Finding> {
-        let mut findings = self.node.findings();
+        let mut findings = self.node.maintenance().findings();
         if !self.frontend.is_open() && self.node.leader().is_some() {
             findings.push(Kind::Lagging.found("it does not serve clients yet"));
         }
@@ -53,7 +53,7 @@ impl Monitor {
             .extend(failing.map(|clients| Kind::AuthFailures.found(format!("{AUTH_FAILURES}: {clients}"))));
         let alone = alone::lone_member_warning(&self.node, &self.options.listed_members);
         findings.extend(alone.map(|detail| Kind::Settings.found(detail)));
-        let key_bytes = self.node.read_leases(|leases| leases.key_bytes()) as u64;
+        let key_bytes = self.node.leases().read(|leases| leases.key_bytes()) as u64;
         findings.extend(leased_keys::finding(key_bytes, self.options.memory_limit));
         findings.extend(self.frontend.certificates().finding());
         // Without a leader, its keys may be outdated.
@@ -76,7 +76,11 @@ impl Monitor {
             findings,
             links: self.health.symptoms.lock().links.clone(),
             history_bytes: history.unwrap_or(-1),
-            live_bytes: self.node.live_size().map_or(0, |bytes| bytes as i64),
+            live_bytes: self
+                .node
+                .maintenance()
+                .live_size()
+                .map_or(0, |bytes| bytes as i64),
         }
     }
 

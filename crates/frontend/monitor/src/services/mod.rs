@@ -35,7 +35,7 @@ pub(crate) async fn observe(monitor: &Arc<Monitor>) {
     let (mut counted_revision, mut due) = (None, Instant::now());
     loop {
         ticks.tick().await;
-        let expired = monitor.node.take_expired_keys();
+        let expired = monitor.node.leases().take_expired_keys();
         let (revision, begin) = (Some(monitor.node.view().revision()), Instant::now());
         // A member that is still joining has no keys yet.
         if monitor.frontend.is_open() && revision != counted_revision && begin >= due {

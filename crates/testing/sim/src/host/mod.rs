@@ -156,7 +156,7 @@ impl Host {
     pub fn serving(&self) -> Option<&Handle> {
         let (node, member) = self.node().zip(self.member.as_ref())?;
         let is_cleared = self.flags.is_earlier || ready(member.started.supervisor.cleared()).is_some();
-        (is_cleared && ready(node.ready()).or(ready(node.stranded())).is_some()).then_some(node)
+        (is_cleared && ready(node.ready()).or(ready(node.members().stranded())).is_some()).then_some(node)
     }
 
     pub fn settings(&self, config: &SimConfig) -> Settings {
@@ -327,7 +327,7 @@ impl Host {
         match process.outcome() {
             Some(_) if process.node.is_removed() => Some(Error::Removed),
             Some(Ok(())) => Some(Error::Failed("the node stopped without an error".to_owned())),
-            Some(Err(_)) if process.node.damage().is_some() => {
+            Some(Err(_)) if process.node.maintenance().damage().is_some() => {
                 Some(Error::Failed("the store is corrupt".to_owned()))
             }
             Some(Err(error)) => Some(Error::Fault(Fault::of(
@@ -335,7 +335,7 @@ impl Host {
                 format!("the node stopped: {error}"),
             ))),
             None => ready(member.started.supervisor.failed()).or_else(|| {
-                let damage = ready(process.node.needs_repair())?;
+                let damage = ready(process.node.maintenance().needs_repair())?;
                 Some(Error::Failed(format!("the store is corrupt: {}", damage.reason)))
             }),
         }

@@ -287,7 +287,8 @@ impl Operator<'_> {
     }
 
     pub(super) fn save_snapshot(&mut self, host: usize) -> Result<(), Violation> {
-        let Some(source) = self.call(host, async |node| node.snapshot(&node.root()).await)? else {
+        let Some(source) = self.call(host, async |node| node.maintenance().snapshot(&node.root()).await)?
+        else {
             return Ok(());
         };
         let source = backup::Source {
@@ -624,7 +625,7 @@ impl Operator<'_> {
         self.run_for(2 * SECOND)?;
         let urls = vec![self.sim.hosts[host].url.clone()];
         self.call(other, async move |node| {
-            node.member_add(urls, true, &node.root()).await
+            node.members().add(urls, true, &node.root()).await
         })
         .map(drop)
     }

@@ -385,7 +385,7 @@ impl Operator<'_> {
         // Outside its runtime, the backup would read the real clock.
         Some(
             process
-                .within(|| process.node.status(&process.node.root()))
+                .within(|| process.node.maintenance().status(&process.node.root()))
                 .ok()?
                 .errors,
         )

@@ -48,7 +48,7 @@ impl Operator<'_> {
     ) -> Result<Option<MemberId>, Violation> {
         let urls = vec![self.sim.hosts[new].url.clone()];
         self.call(host, async move |node| {
-            node.member_add(urls, is_learner, &node.root()).await
+            node.members().add(urls, is_learner, &node.root()).await
         })?;
         let Some(cluster) = self.sim.hosts[host].node().map(Handle::cluster) else {
             return Ok(None);
@@ -75,7 +75,9 @@ impl Operator<'_> {
             return Ok(self.sim.hosts[host].node().is_some());
         };
         Ok(self
-            .call(host, async move |node| node.member_remove(id, &node.root()).await)?
+            .call(host, async move |node| {
+                node.members().remove(id, &node.root()).await
+            })?
             .is_some())
     }
 
@@ -89,7 +91,7 @@ impl Operator<'_> {
         })?;
         self.repeat("member promote", |run| {
             run.call(host, async move |node| {
-                node.member_promote(id, &node.root(), None).await
+                node.members().promote(id, &node.root(), None).await
             })?;
             Ok(run.listed(host, new).filter(|member| !member.is_learner))
         })?;

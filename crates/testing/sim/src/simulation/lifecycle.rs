@@ -176,7 +176,7 @@ impl Simulation {
     fn on_failure(&mut self, number: usize, error: &Error) -> Check {
         let (host, message) = (&self.hosts[number], error.to_string());
         let (damage, lost_power) = (
-            host.node().and_then(node::Handle::damage),
+            host.node().and_then(|node| node.maintenance().damage()),
             host.volume.disk.has_lost_power(),
         );
         self.record(&format!("h{number} stops: {message:.150}"));

@@ -171,7 +171,8 @@ impl Simulation {
                         false => Fetched::Failed("another history".to_owned()),
                         true if node.cluster().is_removed(id) => Fetched::Removed,
                         true => match node
-                            .store_for_repair_on(engine, id, request.index_min, request.needs_new_entry)
+                            .maintenance()
+                            .store_for_repair(engine, id, request.index_min, request.needs_new_entry)
                             .await
                         {
                             Ok(store)
@@ -261,9 +262,9 @@ async fn add_replica(
     let node = node?;
     if let Some(id) = predecessor {
         // If this fails, so does the addition.
-        let _ = node.member_remove(id, &node.root()).await;
+        let _ = node.members().remove(id, &node.root()).await;
     }
-    Some(match node.member_add(urls, true, &node.root()).await {
+    Some(match node.members().add(urls, true, &node.root()).await {
         Ok(_) => Addition::Done,
         Err(node::Error::Rejected(Rejection::TooManyLearners)) => Addition::TooManyLearners,
         Err(error) => Addition::Retry(error.to_string()),

@@ -275,7 +275,8 @@ impl Run<'_> {
             self.sim.start_in(host, 0);
         }
         for (number, host) in self.sim.hosts.iter_mut().enumerate() {
-            host.node().inspect(|node| node.start_verification());
+            host.node()
+                .inspect(|node| node.maintenance().start_verification());
             host.volume.is_cut &= host.serving().is_none();
             if host.volume.dir.join(ARRIVED).exists() {
                 return Err(format!("h{number} was sent a damaged store"));

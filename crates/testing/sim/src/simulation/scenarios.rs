@@ -174,7 +174,7 @@ impl Simulation {
         self.start_in(leader, FOR_EVER);
         let urls = vec![self.hosts[follower].url.replace("2380", "2381")];
         let mut result = self.send(follower, async |node| {
-            node.member_update(node.member_id(), urls, &node.root()).await
+            node.members().update(node.member_id(), urls, &node.root()).await
         })?;
         self.run_for(3 * SECOND)?;
         match result.try_recv() {

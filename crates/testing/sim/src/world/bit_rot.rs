@@ -47,7 +47,7 @@ pub fn accepts(node: &node::Handle, machine: &Path, files: &Path) -> bool {
         let _ = fs::write(machine.join(ARRIVED), "");
     }
     let _ = fs::rename(machine.join(IN_TRANSIT), files.join(ROTTEN));
-    node.verify_received_snapshot(files).is_ok()
+    node.maintenance().verify_received_snapshot(files).is_ok()
 }
 
 fn verify(dir: &Path, _pace: Pace<'_>) -> Result<Verified> {

@@ -182,7 +182,7 @@ impl NodeSetup {
         adapt(&mut options, &mut resources);
         let (node, parts) = Handle::start_single_threaded(options, resources)?;
         if config.corruption_checks {
-            node.start_corruption_checks();
+            node.maintenance().start_corruption_checks();
         }
         drop(guard);
         Ok(Process {

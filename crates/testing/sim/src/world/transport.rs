@@ -135,20 +135,22 @@ pub const VERSION: &str = "3.7.1";
 /// Executes a request of another member.
 pub async fn serve_peer(node: &Handle, request: PeerRequest) -> Result<PeerResponse> {
     Ok(match request {
-        PeerRequest::HandOver(handover) => PeerResponse::Inherited(node.inherit_leases(&handover)),
+        PeerRequest::HandOver(handover) => PeerResponse::Inherited(node.leases().inherit(&handover)),
         PeerRequest::KeepAlive(lease) => {
-            PeerResponse::KeepAlive(node.keep_alives_as_leader(&[lease]).await?.iter().sum())
+            PeerResponse::KeepAlive(node.leases().renew_as_leader(&[lease]).await?.iter().sum())
         }
         PeerRequest::TimeToLive(request) => {
-            PeerResponse::TimeToLive(node.time_to_live_as_leader(request).await?)
+            PeerResponse::TimeToLive(node.leases().time_to_live_as_leader(request).await?)
         }
         PeerRequest::Promote(learner) => {
-            PeerResponse::Promoted(node.member_promote_as_leader(learner).await?.members)
+            PeerResponse::Promoted(node.members().promote_as_leader(learner).await?.members)
         }
         PeerRequest::Version => PeerResponse::Version(VERSION.to_owned()),
-        PeerRequest::Capabilities => PeerResponse::Capabilities(node.capabilities()),
-        PeerRequest::HistoryQuota => PeerResponse::HistoryQuota(node.history_quota()),
-        PeerRequest::HashKv(revision) => PeerResponse::HashKv(node.hash_kv_unchecked(revision).await?),
+        PeerRequest::Capabilities => PeerResponse::Capabilities(node.maintenance().capabilities()),
+        PeerRequest::HistoryQuota => PeerResponse::HistoryQuota(node.maintenance().history_quota()),
+        PeerRequest::HashKv(revision) => {
+            PeerResponse::HashKv(node.maintenance().hash_kv_unchecked(revision).await?)
+        }
     })
 }
 

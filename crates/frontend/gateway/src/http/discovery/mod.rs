@@ -129,7 +129,8 @@ impl Service<'_> {
         let lease = self
             .shared
             .node
-            .lease_grant(lease, &self.caller)
+            .leases()
+            .grant(lease, &self.caller)
             .await
             .map_err(crate::status::status)?;
         let token = format!("{:032x}", rand::random::<u128>());
@@ -149,7 +150,8 @@ impl Service<'_> {
             let _ = self
                 .shared
                 .node
-                .lease_revoke(LeaseId(lease.id), &self.caller)
+                .leases()
+                .revoke(LeaseId(lease.id), &self.caller)
                 .await;
             return Err(crate::status::status(error));
         }
@@ -280,6 +282,7 @@ impl Service<'_> {
         let result = self
             .shared
             .node
+            .keys()
             .txn(txn, &self.caller)
             .await
             .map_err(crate::status::status)?;
@@ -311,6 +314,7 @@ impl Service<'_> {
         let response = self
             .shared
             .node
+            .keys()
             .range(request, &self.caller)
             .await
             .map_err(crate::status::status)?;

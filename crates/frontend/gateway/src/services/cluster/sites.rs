@@ -23,7 +23,12 @@ fn site_status(error: SiteError) -> Status {
 impl sites_server::Sites for Sites {
     async fn state(&self, request: Request<pb::StateRequest>) -> Result<Response<pb::StateResponse>, Status> {
         let caller = self.0.caller_of(Rpc::SiteState, &request).await?;
-        self.0.node.site_state(&caller).map(Response::new).map_err(status)
+        self.0
+            .node
+            .members()
+            .site_state(&caller)
+            .map(Response::new)
+            .map_err(status)
     }
 
     async fn switch(
@@ -31,7 +36,12 @@ impl sites_server::Sites for Sites {
         request: Request<pb::SwitchRequest>,
     ) -> Result<Response<pb::SwitchResponse>, Status> {
         let caller = self.0.caller(&request).await?;
-        let response = self.0.node.switch_site(request.get_ref(), &caller).await;
+        let response = self
+            .0
+            .node
+            .members()
+            .switch_site(request.get_ref(), &caller)
+            .await;
         response.map(Response::new).map_err(site_status)
     }
 
@@ -40,7 +50,12 @@ impl sites_server::Sites for Sites {
         request: Request<pb::PromoteRequest>,
     ) -> Result<Response<pb::PromoteResponse>, Status> {
         let caller = self.0.caller_of(Rpc::SitePromote, &request).await?;
-        let response = self.0.node.promote_site(request.get_ref(), &caller).await;
+        let response = self
+            .0
+            .node
+            .members()
+            .promote_site(request.get_ref(), &caller)
+            .await;
         response.map(Response::new).map_err(site_status)
     }
 }

@@ -87,13 +87,20 @@ impl Call {
     /// Compiles the pattern of a search. That can take seconds, so the caller must be allowed to read some of its keys.
     pub async fn matcher(&self, request: &SearchRequest) -> Result<Matcher, Status> {
         let keys = KeyRange::prefix(request.prefix.clone());
-        if self.shared.node.readable(&keys, &self.caller().await?).is_err() {
+        if self
+            .shared
+            .node
+            .keys()
+            .readable(&keys, &self.caller().await?)
+            .is_err()
+        {
             // The permission may be newer than this member's state.
             if !request.serializable {
                 self.catch_up().await?;
             }
             self.shared
                 .node
+                .keys()
                 .readable(&keys, &self.caller().await?)
                 .map_err(status)?;
         }
@@ -180,7 +187,11 @@ impl Call {
     /// Identifies the caller again, because users and roles can change during a call.
     pub(super) async fn caller(&self) -> Result<Caller, Status> {
         let caller = self.shared.identify(&self.credentials).await?;
-        self.shared.node.authorize_user(&caller).map_err(status)?;
+        self.shared
+            .node
+            .logins()
+            .authorize_user(&caller)
+            .map_err(status)?;
         Ok(caller)
     }
 
@@ -215,7 +226,7 @@ impl Call {
         // Checked before each slice, because permissions can change. A new view each time, because an old one prevents
         // compaction from removing its data.
         let caller = self.caller().await?;
-        let keys = node.readable(query.range(), &caller).map_err(status)?;
+        let keys = node.keys().readable(query.range(), &caller).map_err(status)?;
         let view = node.view();
         let slice = move || {
             let _turn = turn;
@@ -270,10 +281,10 @@ impl Leases for MemberLeases {
         &self,
         reserve: &mut dyn FnMut(usize) -> Result<(), QueryError>,
     ) -> Result<Vec<LeaseId>, QueryError> {
-        let count = self.0.read_leases(|leases| leases.len());
+        let count = self.0.leases().read(|leases| leases.len());
         reserve(count)?;
         // The order of the leases, which depends on the time, does not matter.
-        Ok(self.0.read_leases(|leases| leases.leases(Duration::ZERO)))
+        Ok(self.0.leases().read(|leases| leases.leases(Duration::ZERO)))
     }
 
     fn keys(
@@ -284,7 +295,8 @@ impl Leases for MemberLeases {
         for lease in leases {
             // Locked for each lease separately: applying entries needs the lock too.
             self.0
-                .read_leases(|leases| leases.all_keys(*lease, |key| visit(*lease, key)));
+                .leases()
+                .read(|leases| leases.all_keys(*lease, |key| visit(*lease, key)));
         }
         Ok(())
     }

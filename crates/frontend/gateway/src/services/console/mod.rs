@@ -51,8 +51,8 @@ impl console_server::Console for Console {
             .caller_of(api::methods::Rpc::ConsoleOverview, &request)
             .await?;
         let node = &self.0.node;
-        node.authorize_user(&caller).map_err(to_status)?;
-        let audience = || match node.authorize_root(&caller) {
+        node.logins().authorize_user(&caller).map_err(to_status)?;
+        let audience = || match node.logins().authorize_root(&caller) {
             Ok(()) => Audience::Administrator,
             Err(_) => Audience::User,
         };
@@ -127,14 +127,14 @@ impl console_server::Console for Console {
         request: Request<pb::SlowRequestsRequest>,
     ) -> Result<Response<pb::SlowRequestsResponse>, Status> {
         let caller = self.0.caller(&request).await?;
-        let is_root = match self.0.node.authorize_root(&caller) {
+        let is_root = match self.0.node.logins().authorize_root(&caller) {
             Ok(()) => true,
             Err(node::Error::Rejected(Rejection::PermissionDenied)) => false,
             Err(error) => return Err(to_status(error)),
         };
         let may_see = |request: &pb::SlowRequest| {
             let range = KeyRange::new(request.key.clone(), request.range_end.clone());
-            let reads_all = || self.0.node.authorize_watch(&range, &caller).is_ok();
+            let reads_all = || self.0.node.keys().authorize_watch(&range, &caller).is_ok();
             is_root || !request.key.is_empty() && has_whole_keys(request) && reads_all()
         };
         let max = usize::try_from(request.get_ref().limit)

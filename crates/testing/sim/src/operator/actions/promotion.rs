@@ -48,7 +48,7 @@ impl Operator<'_> {
     fn promote(&mut self, force: bool, may_crash: bool) -> Result<Option<usize>, Violation> {
         let state = |host: usize| {
             let node = self.sim.hosts[host].serving()?;
-            let state = node.site_state(&node.root()).ok()?;
+            let state = node.members().site_state(&node.root()).ok()?;
             Some((state.last_term, state.last_index, host, node.member_id().0))
         };
         let mut states: Vec<_> = STANDBY.filter_map(state).collect();
@@ -68,7 +68,7 @@ impl Operator<'_> {
         }
         // The member can end before it responds.
         self.call(newest, async move |node| {
-            Ok(node.promote_site(&request, &node.root()).await)
+            Ok(node.members().promote_site(&request, &node.root()).await)
         })?;
         let is_promoted = |run: &Operator| {
             run.sim.hosts[newest]
@@ -236,7 +236,7 @@ impl Operator<'_> {
             let mut request = PromoteRequest::default();
             request.hold = true;
             self.call(host, async move |node| {
-                Ok(node.promote_site(&request, &node.root()).await)
+                Ok(node.members().promote_site(&request, &node.root()).await)
             })?;
         }
         let Some(promoted) = self.promote(true, !is_held)?.filter(|_| is_undisturbed) else {

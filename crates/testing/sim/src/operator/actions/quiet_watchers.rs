@@ -75,7 +75,9 @@ impl Operator<'_> {
             revision: revision(self),
             physical: false,
         };
-        self.call(host, async move |node| node.compact(request, &node.root()).await)?;
+        self.call(host, async move |node| {
+            node.keys().compact(request, &node.root()).await
+        })?;
         let is_compacted = |node: &Handle| node.view().compacted().0 > seen + 1;
         if !has_passed || !self.sim.hosts[host].serving().is_some_and(is_compacted) {
             return Ok(());

@@ -77,14 +77,18 @@ impl Simulation {
         self.record("a replica, and the voters beside etcd, have quotas that are not the cluster's");
         self.outbox.has_etcd.store(true, Ordering::Relaxed);
         for host in (0..VOTERS).chain([replica]) {
-            self.node(host)?.inherit_quota(Some(Scenario::QUOTA / 4));
+            self.node(host)?
+                .maintenance()
+                .inherit_quota(Some(Scenario::QUOTA / 4));
         }
         self.overwrite(first, FULL / 2)?;
         if self.shared().checker.kv_model.compacted > 0 {
             return Err("the history is compacted, although the cluster has space".to_owned());
         }
         for host in (0..VOTERS).chain([replica]) {
-            self.node(host)?.inherit_quota(Some(Scenario::QUOTA));
+            self.node(host)?
+                .maintenance()
+                .inherit_quota(Some(Scenario::QUOTA));
         }
         self.outbox.has_etcd.store(false, Ordering::Relaxed);
 
@@ -100,10 +104,12 @@ impl Simulation {
 
         self.record("only the followers have a quota");
         let leader = self.current_leader()?.0;
-        self.node(leader)?.inherit_quota(None);
+        self.node(leader)?.maintenance().inherit_quota(None);
         self.overwrite(leader, 2 * FULL)?;
         self.expect_full_history()?;
-        self.node(leader)?.inherit_quota(Some(Scenario::QUOTA));
+        self.node(leader)?
+            .maintenance()
+            .inherit_quota(Some(Scenario::QUOTA));
 
         self.record("one voter after the other has a small quota");
         for host in 0..VOTERS {
@@ -119,7 +125,7 @@ impl Simulation {
         let before = self.shared().checker.kv_model.compacted;
         for quota in [Scenario::QUOTA / 4, Scenario::QUOTA] {
             for host in hosts {
-                self.node(*host)?.inherit_quota(Some(quota));
+                self.node(*host)?.maintenance().inherit_quota(Some(quota));
             }
             self.run_for(15 * SECOND)?;
         }
@@ -137,7 +143,11 @@ impl Simulation {
         for _ in 0..20 {
             self.overwrite(host, FULL / 4)?;
             let node = self.node(host)?;
-            let size = node.status(&node.root()).map_err(text)?.db_size_in_use;
+            let size = node
+                .maintenance()
+                .status(&node.root())
+                .map_err(text)?
+                .db_size_in_use;
             if size as u64 > 3 * Scenario::QUOTA {
                 return Err(format!("the store of h{host} has grown to {size} bytes"));
             }

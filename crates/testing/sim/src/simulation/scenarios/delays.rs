@@ -54,12 +54,12 @@ impl Simulation {
     fn grant_lease(&mut self, id: usize, ttl: i64) -> Result<(), Violation> {
         let grant = pb::LeaseGrantRequest { ttl, id: LEASE.0 };
         self.within(3 * SECOND, "the grant", id, async move |node| {
-            node.lease_grant(grant, &node.root()).await.map(drop)
+            node.leases().grant(grant, &node.root()).await.map(drop)
         })
     }
 
     fn renew_within(&mut self, limit: Nanos, id: usize) -> Result<(), Violation> {
-        let renew = async |node: Handle| node.keep_alive(LEASE, &node.root()).await;
+        let renew = async |node: Handle| node.leases().renew_one(LEASE, &node.root()).await;
         match self.within(limit, "a renewal", id, renew)? {
             0 => Err("a lease has ended although it was renewed".to_owned()),
             _ => Ok(()),
@@ -200,7 +200,7 @@ impl Simulation {
         for number in 0..10 {
             self.within(SECOND, "a write", follower, |node| put(node, number, 20))?;
             let acknowledged = self.node(follower)?.header().revision;
-            let compare = async |node: Handle| node.txn(pb::TxnRequest::default(), &node.root()).await;
+            let compare = async |node: Handle| node.keys().txn(pb::TxnRequest::default(), &node.root()).await;
             let header = self.within(SECOND, "a comparison", leader, compare)?.header;
             if header.is_none_or(|header| header.revision < acknowledged) {
                 return Err(format!(
@@ -215,7 +215,8 @@ impl Simulation {
         self.run_for(self.config.peer_delay)?;
         (0..self.config.members).for_each(|id| self.net.cut(id, leader));
         self.receive("the last write", write, 100 * MILLI)?;
-        let snapshot = async |node: Handle| Ok(node.snapshot_with_warning(&node.root()).await?.1);
+        let snapshot =
+            async |node: Handle| Ok(node.maintenance().snapshot_with_warning(&node.root()).await?.1);
         let warning = self.within(2 * SECOND, "a snapshot", leader, snapshot)?;
         warning
             .map(drop)

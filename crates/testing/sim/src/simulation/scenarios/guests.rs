@@ -52,19 +52,21 @@ impl Simulation {
 
         self.record("the leader has a small quota beside etcd");
         self.outbox.has_etcd.store(true, Ordering::Relaxed);
-        self.node(leader)?.inherit_quota(Some(Scenario::QUOTA));
+        self.node(leader)?
+            .maintenance()
+            .inherit_quota(Some(Scenario::QUOTA));
         self.expect_one_entry(leader, put("beside etcd"))?;
         self.expect_one_entry(leader, alarm(self.hosts[leader].member_id))?;
         self.expect_one_entry(leader, alarm(self.hosts[replica].member_id))?;
 
         self.record("only the replica lacks space, and the leader clears both alarms");
-        self.node(leader)?.inherit_quota(None);
+        self.node(leader)?.maintenance().inherit_quota(None);
         self.outbox.has_etcd.store(false, Ordering::Relaxed);
         self.run_for(3 * SECOND)?;
         if self.shared().checker.kv_model.compacted > 0 {
             return Err("the history is compacted, although the voters have space".to_owned());
         }
-        self.node(replica)?.inherit_quota(None);
+        self.node(replica)?.maintenance().inherit_quota(None);
         self.expect_one_entry(replica, put("with space"))?;
         match *self.node(replica)?.lag_watch().borrow() {
             true => Err(format!("h{replica} keeps sending its clients away")),

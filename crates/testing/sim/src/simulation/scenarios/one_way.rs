@@ -16,7 +16,7 @@ impl Simulation {
             id: LEASE.0,
         };
         let granted = self.send(leader, async move |node| {
-            node.lease_grant(grant, &node.root()).await
+            node.leases().grant(grant, &node.root()).await
         })?;
         self.receive("the grant", granted, SECOND)?;
         for (is_leader, outward) in [(false, true), (false, false), (true, true), (true, false)] {
@@ -32,7 +32,9 @@ impl Simulation {
         }
         let (leader, _) = self.current_leader()?;
         let follower = (leader + 1) % self.config.members;
-        let revoked = self.send(leader, async |node| node.lease_revoke(LEASE, &node.root()).await)?;
+        let revoked = self.send(leader, async |node| {
+            node.leases().revoke(LEASE, &node.root()).await
+        })?;
         self.receive("the revocation", revoked, SECOND)?;
 
         self.isolate(leader);
@@ -53,7 +55,7 @@ impl Simulation {
     fn expect_renewals_except_at(&mut self, mute: Option<usize>) -> Check {
         self.run_for(3 * SECOND)?;
         for host in 0..self.config.members {
-            let renew = async |node: Handle| node.keep_alive(LEASE, &node.root()).await;
+            let renew = async |node: Handle| node.leases().renew_one(LEASE, &node.root()).await;
             let renewal = self.receive("a renewal", self.send(host, renew)?, 200 * MILLI);
             match (renewal, self.sends_clients_away(host)?) {
                 (Ok(_), true) => return Err(format!("h{host} renews leases, but sends its clients away")),

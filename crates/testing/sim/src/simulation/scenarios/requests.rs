@@ -67,7 +67,7 @@ impl Simulation {
     pub(super) fn play_renewals(&mut self, leader: usize, follower: usize) -> Result<(), Violation> {
         let grant = pb::LeaseGrantRequest { ttl: 2, id: 2 };
         let granted = self.send(leader, async move |node| {
-            node.lease_grant(grant, &node.root()).await
+            node.leases().grant(grant, &node.root()).await
         })?;
         self.receive("the grant", granted, 500 * MILLI)?;
         self.shared().faulty_member = None;
@@ -76,14 +76,16 @@ impl Simulation {
             self.change(id, |host| host.delays.store_stalled_until = until);
         }
         for id in [leader, follower].repeat(5) {
-            let renewed = self.send(id, async |node| node.keep_alive(LeaseId(2), &node.root()).await)?;
+            let renewed = self.send(id, async |node| {
+                node.leases().renew_one(LeaseId(2), &node.root()).await
+            })?;
             if self.receive("a renewal", renewed, 500 * MILLI)? == 0 {
                 return Err("a lease has ended although it was renewed".to_owned());
             }
         }
         // The oracle does not know these renewals, but the first grant allows the end.
         let revoked = self.send(leader, async |node| {
-            node.lease_revoke(LeaseId(2), &node.root()).await
+            node.leases().revoke(LeaseId(2), &node.root()).await
         })?;
         self.receive("the revocation", revoked, SECOND).map(drop)
     }
@@ -94,7 +96,7 @@ impl Simulation {
         self.expect_failures_at(leader);
         let id = self.node(leader)?.member_id();
         let removed = self.send(follower, async move |node| {
-            node.member_remove(id, &node.root()).await
+            node.members().remove(id, &node.root()).await
         })?;
         self.receive("the removal of the leader", removed, 3 * SECOND)
             .map(drop)

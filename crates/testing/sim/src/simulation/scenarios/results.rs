@@ -57,7 +57,7 @@ impl Simulation {
         }
         drop(node);
         for host in 0..self.hosts.len() {
-            self.node(host)?.inherit_quota(None);
+            self.node(host)?.maintenance().inherit_quota(None);
         }
         self.run_for(4 * SECOND)
     }
@@ -67,7 +67,7 @@ impl Simulation {
             id: LEASE.0,
             keys: false,
         };
-        let ask = async move |node: Handle| node.time_to_live(request, &node.root()).await;
+        let ask = async move |node: Handle| node.leases().time_to_live(request, &node.root()).await;
         match self.ask(self.current_leader()?.0, "the time to live", ask)?.ttl {
             left if (least..=most).contains(&left) => Ok(()),
             left => Err(format!("the lease has {left} s left, expected {least} to {most}")),
@@ -95,7 +95,7 @@ impl Simulation {
         };
         let granted_at = self.now;
         self.ask(leader, "the grant", async move |node| {
-            node.lease_grant(grant, &node.root()).await
+            node.leases().grant(grant, &node.root()).await
         })?;
         for crashes in 1..=3 {
             self.run_for(10 * SECOND)?;
@@ -106,11 +106,11 @@ impl Simulation {
         }
         let host = self.rng.index(self.hosts.len());
         self.ask(host, "the renewal", async |node| {
-            node.keep_alive(LEASE, &node.root()).await
+            node.leases().renew_one(LEASE, &node.root()).await
         })?;
         self.crash_leader_or_all()?;
         self.expect_time_to_live(TTL - 9, TTL + 1)?;
-        let revoke = async |node: Handle| node.lease_revoke(LEASE, &node.root()).await;
+        let revoke = async |node: Handle| node.leases().revoke(LEASE, &node.root()).await;
         self.ask(self.current_leader()?.0, "the revocation", revoke)
             .map(drop)
     }
@@ -124,7 +124,7 @@ impl Simulation {
         });
         self.ask(0, "a write", async |node| node.propose(put, &node.root()).await)?;
         let members = self.ask(0, "member list", async |node| {
-            node.members(true, &node.root()).await
+            node.members().list(true, &node.root()).await
         })?;
         let found = (
             members.iter().filter(|member| !member.is_learner).count(),
@@ -141,7 +141,7 @@ impl Simulation {
     fn add_mistyped_voter(&mut self) -> Result<MemberId, Violation> {
         let urls = vec!["http://typo:2380".to_owned()];
         let added = self.ask(0, "member add", async |node| {
-            node.member_add(urls, false, &node.root()).await
+            node.members().add(urls, false, &node.root()).await
         })?;
         self.run_for(3 * SECOND)?;
         self.expect_voters(2, 1)?;
@@ -159,13 +159,13 @@ impl Simulation {
     pub(super) fn play_mistyped_voter(&mut self) -> Check {
         let id = self.add_mistyped_voter()?;
         self.ask(0, "member remove", async move |node| {
-            node.member_remove(id, &node.root()).await
+            node.members().remove(id, &node.root()).await
         })?;
         self.expect_voters(1, 1)?;
 
         let (id, urls) = (self.add_mistyped_voter()?, vec!["http://second:2380".to_owned()]);
         self.ask(0, "member update", async move |node| {
-            node.member_update(id, urls, &node.root()).await
+            node.members().update(id, urls, &node.root()).await
         })?;
         let members = self.expect_voters(2, 1)?;
         self.join(id.0, &members)?;

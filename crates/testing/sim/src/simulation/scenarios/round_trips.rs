@@ -13,7 +13,7 @@ type Pending = Receiver<node::Result<()>>;
 
 async fn write(node: Handle) -> node::Result<()> {
     let grant = pb::LeaseGrantRequest { ttl: 1, id: 0 };
-    node.lease_grant(grant, &node.root()).await.map(drop)
+    node.leases().grant(grant, &node.root()).await.map(drop)
 }
 
 async fn add_role(node: Handle) -> node::Result<()> {
@@ -81,16 +81,16 @@ impl Simulation {
     pub(super) fn play_early_revocation(&mut self, leader: usize, follower: usize) -> Result<(), Violation> {
         let grant = pb::LeaseGrantRequest { ttl: 60, id: 2 };
         let granted = self.send(leader, async move |node| {
-            node.lease_grant(grant, &node.root()).await
+            node.leases().grant(grant, &node.root()).await
         })?;
         self.receive("the grant", granted, 500 * MILLI)?;
-        let renew = async |node: Handle| node.keep_alive(LeaseId(2), &node.root()).await;
+        let renew = async |node: Handle| node.leases().renew_one(LeaseId(2), &node.root()).await;
         // The leader then renews for a while without asking the others.
         let renewed = self.send(leader, renew)?;
         self.run_for(3 * self.config.peer_delay)?;
         drop(renewed);
         let mut revoked = self.send(follower, async |node| {
-            node.lease_revoke(LeaseId(2), &node.root()).await
+            node.leases().revoke(LeaseId(2), &node.root()).await
         })?;
         self.others(&[leader])
             .into_iter()

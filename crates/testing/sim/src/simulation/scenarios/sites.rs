@@ -10,7 +10,7 @@ use node::Handle;
 
 async fn write(node: Handle) -> node::Result<()> {
     let grant = pb::LeaseGrantRequest { ttl: 1, id: 0 };
-    node.lease_grant(grant, &node.root()).await.map(drop)
+    node.leases().grant(grant, &node.root()).await.map(drop)
 }
 
 impl Simulation {
@@ -21,7 +21,7 @@ impl Simulation {
         let mut replicas = Vec::new();
         for number in 0..self.config.replicas {
             let urls = vec![format!("http://replica{number}:2380")];
-            let add = async |node: Handle| node.member_add(urls, true, &node.root()).await;
+            let add = async |node: Handle| node.members().add(urls, true, &node.root()).await;
             let added = self.receive("member add", self.send(leader, add)?, SECOND / 2)?;
             let id = added.member.ok_or("member add has returned no member")?.id;
             let id = self.join(id, &added.members)?;
@@ -76,8 +76,11 @@ impl Simulation {
                 "h{replica} names a leader that it has not heard for five seconds"
             ));
         }
-        if node.replica_lag().is_none_or(|lag| lag.as_secs() < 4) {
-            return Err(format!("h{replica} reports the lag {:?}", node.replica_lag()));
+        if node.members().replica_lag().is_none_or(|lag| lag.as_secs() < 4) {
+            return Err(format!(
+                "h{replica} reports the lag {:?}",
+                node.members().replica_lag()
+            ));
         }
         self.heal();
         self.run_for(3 * SECOND)?;

@@ -38,6 +38,7 @@ pub(super) async fn authors(
 fn author(shared: &Shared, caller: &Caller, change: pb::KeyRevision) -> Result<Option<pb::Author>, Status> {
     let (node, revision) = (&shared.node, change.revision);
     let may_read = node
+        .keys()
         .authorize_watch(&KeyRange::Single(change.key.clone()), caller)
         .is_ok();
     // Without the second check, one readable key would reveal the authors of all revisions.

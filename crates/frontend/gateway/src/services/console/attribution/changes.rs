@@ -28,7 +28,7 @@ pub(super) fn describe_for(
     caller: &Caller,
     revision: i64,
 ) -> node::Result<pb::DescribeChangeResponse> {
-    let readable = shared.node.readable(&KeyRange::all(), caller)?;
+    let readable = shared.node.keys().readable(&KeyRange::all(), caller)?;
     Ok(pb::DescribeChangeResponse {
         header: Some(shared.header()),
         ..apply::changes::describe(&shared.node.view(), revision, &readable)?

@@ -37,13 +37,14 @@ pub(super) async fn load(
         all.prefixes.extend(report.prefixes);
     }
     let caller = shared.caller(&request).await?;
-    node.authorize_user(&caller).map_err(status)?;
-    let restricted = node.authorize_root(&caller).is_err();
+    node.logins().authorize_user(&caller).map_err(status)?;
+    let restricted = node.logins().authorize_root(&caller).is_err();
     // Filtered before folding and ranking, whose results would otherwise reveal something about the hidden rows.
     if restricted {
         all.users.retain(|row| row.name == caller.username);
         all.prefixes.retain(|row| {
-            node.authorize_watch(&KeyRange::prefix(row.name.clone()), &caller)
+            node.keys()
+                .authorize_watch(&KeyRange::prefix(row.name.clone()), &caller)
                 .is_ok()
         });
     } else {

@@ -75,7 +75,11 @@ pub(super) async fn run<R: Send + 'static>(
 /// Rejects a caller who can read nothing. Only the file or the change tells which keys it needs.
 async fn authorize(shared: &Shared, call: &Call) -> Result<Caller, Status> {
     let caller = call.caller().await?;
-    shared.node.readable(&KeyRange::all(), &caller).map_err(status)?;
+    shared
+        .node
+        .keys()
+        .readable(&KeyRange::all(), &caller)
+        .map_err(status)?;
     Ok(caller)
 }
 
@@ -100,7 +104,9 @@ impl Cluster for Local<'_> {
     fn range(&mut self, request: RangeRequest) -> Result<RangeResponse, CallError> {
         self.check_stop()?;
         let (node, range) = (&self.shared.node, KeyRange::new(request.key, request.range_end));
-        node.authorize_watch(&range, &self.caller).map_err(failure)?;
+        node.keys()
+            .authorize_watch(&range, &self.caller)
+            .map_err(failure)?;
         let (header, limit) = (self.shared.header(), request.limit.max(1) as usize);
         if request.count_only {
             let count = node.view().count(&range, request.revision);
@@ -133,11 +139,12 @@ impl Cluster for Local<'_> {
         Ok(self
             .shared
             .node
-            .read_leases(|leases| leases.contains(LeaseId(id))))
+            .leases()
+            .read(|leases| leases.contains(LeaseId(id))))
     }
 
     fn free_bytes(&mut self) -> Option<u64> {
-        restore_prefix::free_bytes(&self.shared.node.status(&self.caller).ok()?)
+        restore_prefix::free_bytes(&self.shared.node.maintenance().status(&self.caller).ok()?)
     }
 }
 
@@ -155,7 +162,9 @@ impl History for Local<'_> {
         visit: &mut EventVisitor<'_>,
     ) -> Result<io::Result<()>, CallError> {
         let node = &self.shared.node;
-        node.authorize_watch(range, &self.caller).map_err(failure)?;
+        node.keys()
+            .authorize_watch(range, &self.caller)
+            .map_err(failure)?;
         let mut bytes = 0;
         for revision in revisions.iter() {
             let Some(changes) = self.changes(range, Revision(revision), &mut bytes)? else {

@@ -135,7 +135,7 @@ pub(super) fn keep_first_watchers(watchers: &mut Vec<pb::KeyWatcher>) {
 /// Returns what this member knows about a lease, if it exists.
 pub(super) fn lease(shared: &Shared, id: i64) -> Option<pb::LeaseInfo> {
     let node = &shared.node;
-    let ttl = node.local_time_to_live(LeaseId(id))?;
+    let ttl = node.leases().local_time_to_live(LeaseId(id))?;
     Some(pb::LeaseInfo {
         id,
         granted_ttl: ttl.granted,

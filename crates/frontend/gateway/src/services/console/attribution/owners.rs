@@ -72,6 +72,7 @@ pub(super) async fn leased_keys(
     if is_first {
         let readable = shared
             .node
+            .keys()
             .readable(&range, &call.caller().await?)
             .map_err(status)?;
         let events = shared
@@ -100,6 +101,7 @@ fn leased_key(shared: &Shared, caller: &Caller, key: Bytes) -> Result<Option<pb:
     if key.is_empty()
         || shared
             .node
+            .keys()
             .authorize_watch(&KeyRange::Single(key.clone()), caller)
             .is_err()
     {
@@ -122,12 +124,16 @@ fn leased_key(shared: &Shared, caller: &Caller, key: Bytes) -> Result<Option<pb:
 
 /// Returns the ID if the caller is root, or may read a key of the lease.
 fn readable_lease(shared: &Shared, caller: &Caller, id: i64) -> Result<Option<i64>, Status> {
-    if shared.node.authorize_root(caller).is_ok() {
+    if shared.node.logins().authorize_root(caller).is_ok() {
         return Ok(Some(id));
     }
-    let readable = shared.node.readable(&KeyRange::all(), caller).unwrap_or_default();
+    let readable = shared
+        .node
+        .keys()
+        .readable(&KeyRange::all(), caller)
+        .unwrap_or_default();
     let (mut is_readable, mut visited) = (false, 0);
-    shared.node.read_leases(|leases| {
+    shared.node.leases().read(|leases| {
         leases.all_keys(LeaseId(id), |key| {
             is_readable = covers(&readable, key);
             visited += 1;

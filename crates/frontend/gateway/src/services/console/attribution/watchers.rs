@@ -17,14 +17,15 @@ pub(super) async fn watchers(
     request: pb::WatchersRequest,
 ) -> Result<pb::WatchersResponse, Status> {
     let (node, key, caller) = (&shared.node, request.key, call.caller().await?);
-    node.authorize_watch(&KeyRange::Single(key.clone()), &caller)
+    node.keys()
+        .authorize_watch(&KeyRange::Single(key.clone()), &caller)
         .map_err(status)?;
     let read = RangeRequest {
         key: key.clone(),
         keys_only: true,
         ..Default::default()
     };
-    let mut found = node.range(read, &caller).await.map_err(status)?;
+    let mut found = node.keys().range(read, &caller).await.map_err(status)?;
     let kv = found.kvs.pop().map(Kv::decode).transpose().map_err(read_error)?;
     let revision = kv
         .as_ref()

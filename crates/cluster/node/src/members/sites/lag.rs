@@ -6,7 +6,9 @@
 //! A replica runs a barrier twice per election timeout, which also detects a link that has failed in only one direction.
 
 use super::SiteBug;
-use crate::state::inner::NodeInner;
+use super::replica::ReplicaState;
+use crate::members::MemberState;
+use crate::state::core::Core;
 use seeded_bugs::seeded_bug;
 use std::pin::pin;
 use std::sync::Arc;
@@ -47,20 +49,21 @@ impl Lag {
 }
 
 /// Passes a barrier twice in each election timeout while this member is a replica.
-pub(crate) async fn run(node: Arc<NodeInner>) {
+pub(crate) async fn run(node: Core, state: Arc<MemberState>) {
+    let replica = &state.replica;
     let measure = async {
         let (started, mut has_served) = (node.clock.now(), false);
         loop {
             let next = sleep(node.options.election_timeout / 2);
             let is_stranded = is_stranded(&node, started);
-            node.replica.is_stranded.send_replace(is_stranded);
+            replica.is_stranded.send_replace(is_stranded);
             has_served |= is_stranded || node.notifiers.ready.is_set();
             if !node.is_replica() {
-                *node.replica.lag.lock() = Lag::default();
+                *replica.lag.lock() = Lag::default();
                 node.set_behind_leader(false);
                 node.until_change(|| node.is_learner()).await;
             } else if has_served {
-                pass_barrier(&node).await;
+                pass_barrier(&node, replica).await;
             }
             next.await;
         }
@@ -73,19 +76,19 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 }
 
 #[seeded_bug(SiteBug::StrandedReplicaWaits, return false)]
-fn is_stranded(node: &NodeInner, started: Duration) -> bool {
+fn is_stranded(node: &Core, started: Duration) -> bool {
     node.is_replica()
         && node.leader().is_none()
         && node.clock.now() >= started + TIMEOUTS_MAX * node.options.election_timeout
 }
 
-async fn pass_barrier(node: &NodeInner) {
+async fn pass_barrier(node: &Core, replica: &ReplicaState) {
     let (started, limit) = (node.clock.now(), TIMEOUTS_MAX * node.options.election_timeout);
-    node.replica.lag.lock().waiting_since.get_or_insert(started);
+    replica.lag.lock().waiting_since.get_or_insert(started);
     let mut barrier = pin!(node.read_barrier());
     loop {
         let result = timeout(node.options.heartbeat, &mut barrier).await;
-        let (now, mut lag) = (node.clock.now(), node.replica.lag.lock());
+        let (now, mut lag) = (node.clock.now(), replica.lag.lock());
         // Without a leader, the gateway decides after its own timeout.
         let known = node.leader().and(node.leadership.elected_at());
         if matches!(result, Ok(Ok(()))) {

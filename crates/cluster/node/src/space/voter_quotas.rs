@@ -1,40 +1,13 @@
-//! What the threads of a member share for `compact-when-full`.
+//! The quotas for which the other voters would discard history.
 
 use super::CompactionBug;
 use model::MemberId;
-use parking_lot::Mutex;
 use seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
-use tokio::sync::Notify;
 
 /// Time for which the answer of a voter counts. It may have been restarted with other settings since.
 pub(crate) const ANSWER_LIFETIME: Duration = Duration::from_secs(10);
-
-pub(crate) struct HistoryState {
-    /// The size of the store that this member's own quota and disk allow.
-    pub(crate) size_max: AtomicU64,
-    /// The same with the extra space for recent deletions.
-    pub(crate) extended_size_max: AtomicU64,
-    /// The size that its disk alone allows, given how well the store compresses.
-    pub(crate) size_on_disk: AtomicU64,
-    pub(crate) voters: Mutex<VoterQuotas>,
-    /// Requests new answers for `voters`.
-    pub(crate) ask_voters: Notify,
-}
-
-impl Default for HistoryState {
-    fn default() -> HistoryState {
-        HistoryState {
-            size_max: u64::MAX.into(),
-            extended_size_max: u64::MAX.into(),
-            size_on_disk: u64::MAX.into(),
-            voters: Mutex::default(),
-            ask_voters: Notify::new(),
-        }
-    }
-}
 
 /// The sizes at which the other members with `compact-when-full` would discard history, and when they were asked.
 #[derive(Default)]

@@ -49,17 +49,18 @@ enum Subject {
 impl DataComparison {
     /// Returns the members whose data is found to differ. Call about once a minute. A learner compares nothing.
     pub async fn turn(&mut self, handle: &Handle) -> Result<Vec<MemberId>> {
-        let store = &handle.node.state.store;
+        let maintenance = handle.maintenance();
+        let store = &maintenance.node.state.store;
         let own = OwnState {
-            votes: handle.node.votes(),
+            votes: maintenance.node.votes(),
             bytes: store.sizes().allocated,
             compacted: store.view().compacted(),
             hashes: store.compaction_hashes(),
         };
         match self.choose(&own) {
             None => Ok(Vec::new()),
-            Some(Subject::AllData) => handle.differing_members().await,
-            Some(Subject::Compaction(hash)) => Ok(differing_from(&handle.node, hash).await),
+            Some(Subject::AllData) => maintenance.differing_members().await,
+            Some(Subject::Compaction(hash)) => Ok(differing_from(maintenance.node, hash).await),
         }
     }
 

@@ -1,10 +1,10 @@
 //! Reports damage and the storage engine's trouble, and decides when the member stops for a repair.
 
-use super::IntegrityBug;
 use super::turns::{Turn, announcement};
+use super::{Integrity, IntegrityBug};
 use crate::OverlapBug;
 use crate::jobs::job::Job;
-use crate::state::inner::NodeInner;
+use crate::state::core::Core;
 use model::MemberEvent;
 use seeded_bugs::seeded_bug;
 use startup::repair::decide::{Reaction, Voters, react};
@@ -20,7 +20,8 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 /// The state that was reported last.
 pub(crate) struct Monitor {
-    node: Arc<NodeInner>,
+    node: Core,
+    integrity: Arc<Integrity>,
     reported: Option<(Part, Reaction)>,
     /// Each store counts from zero.
     counted: (Weak<dyn Backend>, Trouble),
@@ -28,12 +29,13 @@ pub(crate) struct Monitor {
 }
 
 impl Monitor {
-    pub fn new(node: Arc<NodeInner>) -> Monitor {
+    pub fn new(node: Core, integrity: Arc<Integrity>) -> Monitor {
         Monitor {
             reported: None,
             next_handover: Duration::ZERO,
             counted: (Arc::downgrade(&node.store.backend()), Trouble::default()),
             node,
+            integrity,
         }
     }
 
@@ -44,7 +46,7 @@ impl Monitor {
             true => self.counted.1,
             false => Trouble::default(),
         };
-        let metrics = &self.node.integrity.metrics;
+        let metrics = &self.integrity.metrics;
         metrics
             .warnings
             .inc_by(now.warnings.saturating_sub(before.warnings));
@@ -91,7 +93,7 @@ impl Monitor {
         if !node.notifiers.ready.is_set() {
             return false;
         }
-        let turn = node
+        let turn = self
             .integrity
             .turns
             .lock()
@@ -149,16 +151,16 @@ impl Monitor {
 impl Job for Monitor {
     fn turn(&mut self, now: Duration) -> Duration {
         self.count_trouble();
-        let node = self.node.clone();
-        let corrupt = |part: Part| node.integrity.metrics.corrupt.with_label_values(&[part.name()]);
-        corrupt(Part::Store).set(i64::from(node.store_damage().is_some()));
-        corrupt(Part::Log).set(i64::from(node.integrity.log.lock().is_some()));
+        let node = &self.node;
+        let corrupt = |part: Part| self.integrity.metrics.corrupt.with_label_values(&[part.name()]);
+        corrupt(Part::Store).set(i64::from(self.integrity.store_damage().is_some()));
+        corrupt(Part::Log).set(i64::from(self.integrity.log.lock().is_some()));
         let connected_for = |member| node.resources.peers.connected_for(member);
-        node.integrity
+        self.integrity
             .turns
             .lock()
             .expire(now, node.options.election_timeout, connected_for);
-        let Some(damage) = node.damage() else {
+        let Some(damage) = self.integrity.damage() else {
             self.reported = None;
             let (_, trouble) = self.counted;
             return now
@@ -172,7 +174,7 @@ impl Job for Monitor {
         self.report(&damage, reaction);
         match reaction {
             Reaction::Repair if self.has_turn(now) => {
-                drop(node.integrity.needs_repair.send_replace(Some(damage)))
+                drop(self.integrity.needs_repair.send_replace(Some(damage)))
             }
             Reaction::Needed if damage.part == Part::Store => self.hand_over(now),
             _ => {}

@@ -1,8 +1,9 @@
 //! Revokes expired leases on the leader, through the log. This job owns the lessor's role, so that a promotion, which
 //! visits every lease, does not delay the raft thread.
 
-use super::job::{Job, NEVER};
-use crate::state::inner::NodeInner;
+use super::LeaseState;
+use crate::jobs::job::{Job, NEVER};
+use crate::state::core::Core;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Request};
 use seeded_bugs::{SeededBug, seeded_bug};
@@ -14,7 +15,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 
 /// Maximum leases revoked in one batch. The next batch follows when most of this one is applied, because etcd's 500 per
 /// interval would take minutes if many leases expire at once. Far below the apply lag at which client requests are
-/// rejected ([`NodeInner::check_apply_lag`]).
+/// rejected ([`Core::check_apply_lag`]).
 const REVOKE_BATCH_MAX: usize = 300;
 /// Maximum leases revoked per millisecond since the last batch. A put waits for the batch before it, so many small
 /// batches do less harm than few large ones. A hundred thousand leases still take less than two seconds.
@@ -24,7 +25,8 @@ const BATCH_INTERVAL_MIN: Duration = Duration::from_millis(3);
 
 /// Promotes and demotes the lessor, and revokes expired leases.
 pub(crate) struct LeaseExpiry {
-    node: Arc<NodeInner>,
+    node: Core,
+    state: Arc<LeaseState>,
     /// Term in which this member promoted its lessor; `None` if it is not leader.
     primary_term: Option<u64>,
     /// Term that this member has begun to lead in, and whether it has applied the entries of all earlier terms.
@@ -61,9 +63,10 @@ impl Job for LeaseExpiry {
 }
 
 impl LeaseExpiry {
-    pub fn new(node: Arc<NodeInner>) -> LeaseExpiry {
+    pub fn new(node: Core, state: Arc<LeaseState>) -> LeaseExpiry {
         LeaseExpiry {
             node,
+            state,
             primary_term: None,
             promotion: None,
             last_batch: Duration::ZERO,
@@ -79,7 +82,7 @@ impl LeaseExpiry {
     )]
     fn expire(&mut self, now: Duration) -> Duration {
         let leading_term = self.node.leadership.leading_term();
-        let is_closed = self.node.notifiers.is_closed_to_clients.load(Ordering::Relaxed)
+        let is_closed = self.state.is_closed_to_clients.load(Ordering::Relaxed)
             && self.node.state.cluster().voters().count() == 1;
         // After a start that took longer than the grace of a promotion, all leases begin again.
         if !is_closed
@@ -124,7 +127,7 @@ impl LeaseExpiry {
         failpoint::point!("leaseBeforePromote");
         let grace = node.options.election_timeout;
         node.state.lessor.lock().promote_in(term, node.clock.now(), grace);
-        node.notifiers.lease_checkpoint.notify_one();
+        self.state.request_checkpoint();
         true
     }
 
@@ -199,7 +202,7 @@ impl LeaseExpiry {
 }
 
 /// Requests a read barrier. The receiver gets whether it has succeeded.
-fn request_barrier(node: &NodeInner) -> oneshot::Receiver<bool> {
+fn request_barrier(node: &Core) -> oneshot::Receiver<bool> {
     let (sender, receiver) = oneshot::channel();
     let wakeup = node.wakeups.leases.clone();
     node.engine.read_index(Box::new(move |result| {

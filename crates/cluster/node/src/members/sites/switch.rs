@@ -5,7 +5,7 @@
 use super::{SiteBug, SiteError};
 use crate::capabilities::{Capability, first_without};
 use crate::engine::state_machine::encode_step;
-use crate::{Caller, Error, Handle};
+use crate::{Caller, Error, Members};
 use membership::{Cluster, SiteChange};
 use model::pb::quorate::sites::v1::switch_step::Action;
 use model::pb::quorate::sites::v1::{SwitchRequest, SwitchResponse, SwitchStep};
@@ -31,29 +31,30 @@ pub(super) fn name(cluster: &Cluster, id: MemberId) -> String {
     started.map_or_else(|| id.to_string(), |member| member.name.clone())
 }
 
-impl Handle {
+impl Members<'_> {
     /// Checks a switch, and takes its next step. Fails on a follower.
     pub async fn switch_site(
-        &self,
+        self,
         request: &SwitchRequest,
         caller: &Caller,
     ) -> Result<SwitchResponse, SiteError> {
-        self.authorize_root(caller)?;
+        self.node.authorize_root(caller)?;
         let voters: Vec<MemberId> = request.voters.iter().copied().map(MemberId).collect();
         if voters.is_empty() {
             return Err(SiteError::Refused("a switch needs at least one voter".to_owned()));
         }
-        self.confirm_leader_and_applied()
+        self.node
+            .confirm_leader_and_applied()
             .await
             .map_err(|error| match error {
                 Error::Rejected(Rejection::NotPrimaryLessor) => Rejection::NotLeader.into(),
                 other => other,
             })?;
-        let cluster = self.cluster();
+        let cluster = self.node.state.cluster();
         if let Some(id) = voters.iter().find(|id| cluster.member(**id).is_none()) {
             return Err(SiteError::Refused(format!("the cluster has no member {id}")));
         }
-        let steps = steps(&cluster, self.member_id(), &voters);
+        let steps = steps(&cluster, self.node.member, &voters);
         if steps.iter().any(|(action, _)| *action == Action::Demote) {
             self.check_demotions(&cluster).await?;
         }
@@ -64,7 +65,7 @@ impl Handle {
             }
         }
         let mut response = SwitchResponse::default();
-        response.header = Some(self.header());
+        response.header = Some(self.node.header());
         for (action, member) in steps {
             let mut step = SwitchStep::default();
             (step.action, step.member) = (action as i32, member.0);
@@ -74,8 +75,8 @@ impl Handle {
     }
 
     /// A demotion would stop a member that does not know it.
-    async fn check_demotions(&self, cluster: &Cluster) -> Result<(), SiteError> {
-        let (peers, own) = (&*self.node.resources.peers, self.member_id());
+    async fn check_demotions(self, cluster: &Cluster) -> Result<(), SiteError> {
+        let (peers, own) = (&*self.node.resources.peers, self.node.member);
         let lacking = first_without(peers, cluster, own, Capability::SiteChanges).await;
         let Some(id) = lacking else { return Ok(()) };
         let name = name(cluster, id);
@@ -90,8 +91,8 @@ impl Handle {
     /// Waits for up to an election timeout until each of `voters` has the entries that are committed now. Commits would
     /// otherwise have to wait for it.
     #[seeded_bug(SiteBug::SwitchIgnoresLag, return Ok(()))]
-    async fn wait_until_caught_up(&self, cluster: &Cluster, voters: &[MemberId]) -> Result<(), SiteError> {
-        let node = &self.node;
+    async fn wait_until_caught_up(self, cluster: &Cluster, voters: &[MemberId]) -> Result<(), SiteError> {
+        let node = self.node;
         let (committed, deadline) = (
             node.engine.committed(),
             node.clock.now() + node.options.election_timeout,
@@ -121,17 +122,17 @@ impl Handle {
         }
     }
 
-    async fn take_step(&self, action: Action, member: MemberId, caller: &Caller) -> crate::Result<()> {
+    async fn take_step(self, action: Action, member: MemberId, caller: &Caller) -> crate::Result<()> {
         tracing::info!(step = action.as_str_name(), %member, "switching sites");
         match action {
-            Action::Promote => self.member_promote_as_leader(member).await.map(drop),
+            Action::Promote => self.promote_as_leader(member).await.map(drop),
             Action::MoveLeader => {
                 // A member that has not applied the last promotion ignores the transfer, and writes would wait for its timeout.
                 sleep(2 * self.node.options.heartbeat).await;
                 self.move_leader(member, caller).await
             }
             _ => {
-                let (_guard, change) = (self.node.member_changes.lock().await, SiteChange::Demote(member));
+                let (_guard, change) = (self.state.changing.lock().await, SiteChange::Demote(member));
                 self.propose_change(|id| encode_step(id, change.step(), change.encode()))
                     .await
             }

@@ -1,28 +1,28 @@
 //! The problems that a node knows without a measurement. Its status, the health checks and the console all use this list.
 
-use super::Handle;
+use super::Maintenance;
 use model::pb::etcdserverpb::AlarmType;
 use model::pb::quorate::console::v1::Finding;
 use model::pb::quorate::console::v1::finding::Kind;
 use model::{MemberId, Rejection, sentences};
 use startup::repair::Damage;
 
-impl Handle {
+impl Maintenance<'_> {
     /// Returns [`crate::LogArchive::restorable`] of the continuous backup.
-    pub fn backup_restorable(&self) -> Option<(model::Revision, std::time::Duration)> {
+    pub fn backup_restorable(self) -> Option<(model::Revision, std::time::Duration)> {
         self.node.resources.archive.as_ref()?.restorable()
     }
 
     /// Returns the current problems of this member. Needs neither a quorum nor a disk.
-    pub fn findings(&self) -> Vec<Finding> {
-        let (node, mut found) = (&self.node, Vec::new());
-        if self.leader().is_none() {
+    pub fn findings(self) -> Vec<Finding> {
+        let (node, mut found) = (self.node, Vec::new());
+        if self.node.leader().is_none() {
             found.push(Kind::NoLeader.found(Rejection::NoLeader.message()));
         }
         if *node.leadership.is_unreachable.borrow() {
             found.push(Kind::BrokenLink.found("it cannot connect to the leader, and so renews no leases"));
         }
-        for alarm in self.alarms().list(AlarmType::None as i32) {
+        for alarm in self.node.state.alarms().list(AlarmType::None as i32) {
             let kind = match alarm.alarm() {
                 AlarmType::Nospace => Kind::StoreFull,
                 AlarmType::Corrupt => Kind::DataDiffers,
@@ -36,20 +36,21 @@ impl Handle {
             .as_ref()
             .and_then(|archive| archive.problem(node.clock.time_of_day()));
         found.extend(backup.map(|detail| Kind::BackupBehind.found(detail)));
-        if self.raft().status().disk_stalled {
+        if self.node.engine.status().disk_stalled {
             found.push(
                 Kind::StalledLog
                     .found("its disk has not completed a write of the log for an election timeout"),
             );
         }
         found.extend(node.fitness.lock().findings());
-        let kind = if node.divergence.split_brain.get() == 1 {
+        let kind = if self.state.divergence.split_brain.get() == 1 {
             Kind::SplitBrain
         } else {
             Kind::DivergedPeer
         };
         found.extend(
-            node.divergence
+            self.state
+                .divergence
                 .problem
                 .lock()
                 .as_ref()
@@ -62,8 +63,11 @@ impl Handle {
         found
     }
 
-    fn open_peer_port(&self) -> Option<Finding> {
-        let (cluster, members) = (self.cluster(), self.node.resources.peers.members_without_proof());
+    fn open_peer_port(self) -> Option<Finding> {
+        let (cluster, members) = (
+            self.node.state.cluster(),
+            self.node.resources.peers.members_without_proof(),
+        );
         let name = |id: &MemberId| match cluster.member(*id).filter(|member| !member.name.is_empty()) {
             Some(member) => member.name.clone(),
             None => id.to_string(),
@@ -75,7 +79,7 @@ impl Handle {
 
     /// Returns the errors of the status. Installers replace a member that has one, so whatever a replacement would not
     /// cure must stay out of this list.
-    pub(super) fn status_errors(&self) -> Vec<String> {
+    pub(super) fn status_errors(self) -> Vec<String> {
         let lasting = self.findings().into_iter().filter(|finding| {
             matches!(
                 finding.kind(),

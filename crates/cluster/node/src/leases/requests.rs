@@ -1,34 +1,33 @@
 //! Lease requests. Grants and revocations are proposed; renewals and time-to-live requests are served by the leader,
 //! which holds the deadlines.
 
-use super::Handle;
-use super::keys::unexpected;
-use crate::leases::renewal_batches::{Pace, RenewalBatches};
+use super::Leases;
+use super::renewal_batches::{Pace, RenewalBatches};
+use crate::error::unexpected;
 use crate::{BoxFuture, Caller, LongLeaseBug, OverlapBug, Result};
 use apply::LeaseKeys;
-use lease::{Renewal, raise_ttl, ttl_min};
+use lease::{Lessor, Renewal, raise_ttl, ttl_min};
 use model::pb::etcdserverpb as pb;
-use model::{KeyRange, LeaseId, MemberId, Rejection, Request, Response};
+use model::{KeyRange, LeaseId, Rejection, Request, Response};
 use raft_engine::RoundTripBug;
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::time::Duration;
 
-/// Interval between two attempts to reach a leader, or to see an expired lease revoked. An attempt has ended before it
-/// begins, so it does not depend on the round trip.
+/// Interval between two looks whether a revocation has been applied.
 const RETRY: Duration = Duration::from_millis(20);
 /// Time for which a renewal waits for the leader's answer to earlier ones, in order to share the next request.
 const URGENT_WAIT_MAX: Duration = Duration::from_millis(2);
 /// Maximum leases whose checkpoints one entry clears.
 const CLEARED_MAX: usize = 1000;
 
-impl Handle {
+impl Leases<'_> {
     /// Grants a lease. Chooses an id if none is given, and raises the TTL to the minimum.
-    pub async fn lease_grant(
-        &self,
+    pub async fn grant(
+        self,
         mut request: pb::LeaseGrantRequest,
         caller: &Caller,
     ) -> Result<pb::LeaseGrantResponse> {
-        self.authorize_user(caller)?;
+        self.node.authorize_user(caller)?;
         self.limit_useless_leases(caller)?;
         while request.id == 0 {
             // As in etcd: positive, and different from the ids that other members choose.
@@ -43,12 +42,12 @@ impl Handle {
 
     /// Any user may grant leases, and every member keeps all of them in memory. A user who can't attach a key to one must
     /// not be able to exhaust that.
-    fn limit_useless_leases(&self, caller: &Caller) -> Result<()> {
+    fn limit_useless_leases(self, caller: &Caller) -> Result<()> {
         /// Leases then take about a sixteenth of the memory.
         const MEMORY_BYTES_PER_LEASE: u64 = 4096;
-        let auth = self.auth();
+        let auth = self.node.state.auth();
         let leases_max = || self.node.resources.memory_bytes / MEMORY_BYTES_PER_LEASE;
-        let is_crowded = auth.is_enabled() && self.lessor().lock().len() as u64 >= leases_max();
+        let is_crowded = auth.is_enabled() && self.node.state.lessor.lock().len() as u64 >= leases_max();
         if is_crowded && auth.writable(&caller.username).is_empty() {
             return Err(Rejection::PermissionDenied.into());
         }
@@ -56,11 +55,11 @@ impl Handle {
     }
 
     /// Revokes a lease and deletes its keys.
-    pub async fn lease_revoke(&self, id: LeaseId, caller: &Caller) -> Result<pb::LeaseRevokeResponse> {
-        self.authorize_user(caller)?;
+    pub async fn revoke(self, id: LeaseId, caller: &Caller) -> Result<pb::LeaseRevokeResponse> {
+        self.node.authorize_user(caller)?;
         let request = pb::LeaseRevokeRequest { id: id.0 };
         let result = self.node.propose(Request::LeaseRevoke(request), caller).await;
-        self.node.wait_for_earlier_leaders().await;
+        self.wait_for_earlier_leaders().await;
         match result? {
             Response::LeaseRevoke(response) => Ok(response),
             other => Err(unexpected(&other)),
@@ -68,24 +67,23 @@ impl Handle {
     }
 
     /// Renews a lease through the leader. Returns its TTL in seconds, or 0 for an unknown or expired lease.
-    pub async fn keep_alive(&self, id: LeaseId, caller: &Caller) -> Result<i64> {
-        Ok(self.keep_alives(&[id], caller).await?.into_iter().sum())
+    pub async fn renew_one(self, id: LeaseId, caller: &Caller) -> Result<i64> {
+        Ok(self.renew(&[id], caller).await?.into_iter().sum())
     }
 
     /// Renews leases in order, through the leader. Returns the TTLs of the first ones, at least of one; call again for
     /// the others. Fails only if the first lease cannot be renewed.
-    pub async fn keep_alives(&self, ids: &[LeaseId], caller: &Caller) -> Result<Vec<i64>> {
-        let (ids, renewals) = (self.renewable(ids, caller)?, &self.node.renewals);
+    pub async fn renew(self, ids: &[LeaseId], caller: &Caller) -> Result<Vec<i64>> {
+        let (ids, renewals) = (self.renewable(ids, caller)?, &self.state.renewals);
         let (_counted, is_alone) = renewals.begin();
         let batches = (!is_alone).then_some((&renewals.urgent, Pace::AfterAnswer(URGENT_WAIT_MAX)));
         self.renew_in_batch(ids, batches).await
     }
 
-    /// Like [`Handle::keep_alives`], but may wait for a fraction of a heartbeat interval, to share a request to the leader.
-    #[doc(hidden)]
-    pub async fn keep_alives_in_batch(&self, ids: &[LeaseId], caller: &Caller) -> Result<Vec<i64>> {
+    /// Like [`Leases::renew`], but may wait for a fraction of a heartbeat interval, to share a request to the leader.
+    pub async fn renew_periodic(self, ids: &[LeaseId], caller: &Caller) -> Result<Vec<i64>> {
         let batches = (
-            &self.node.renewals.periodic,
+            &self.state.renewals.periodic,
             Pace::Every(self.node.options.heartbeat / 2),
         );
         self.renew_in_batch(self.renewable(ids, caller)?, Some(batches))
@@ -93,14 +91,14 @@ impl Handle {
     }
 
     async fn renew_in_batch(
-        &self,
+        self,
         ids: &[LeaseId],
         batches: Option<(&RenewalBatches, Pace)>,
     ) -> Result<Vec<i64>> {
-        let node = &self.node;
+        let node = self.node;
         let leader = node.leader().filter(|leader| *leader != node.member);
         // Boxed, because the state of all renewals would grow.
-        let alone = || Box::pin(self.renew(ids));
+        let alone = || Box::pin(self.renew_at_leader(ids));
         let Some((leader, (batches, pace))) = leader.zip(batches) else {
             return alone().await;
         };
@@ -121,10 +119,10 @@ impl Handle {
     }
 
     /// Returns the leases before the first one that the caller may not renew. Fails if that is the very first.
-    fn renewable<'a>(&self, ids: &'a [LeaseId], caller: &Caller) -> Result<&'a [LeaseId]> {
+    fn renewable<'a>(self, ids: &'a [LeaseId], caller: &Caller) -> Result<&'a [LeaseId]> {
         self.node.require_voter_or_replica()?;
         let leases = LeaseKeys(&self.node.state.lessor);
-        let auth = self.auth();
+        let auth = self.node.state.auth();
         let mut allowed = 0;
         for id in ids {
             match auth.authorize_keep_alive(caller.principal_in(&auth), *id, &leases) {
@@ -136,10 +134,11 @@ impl Handle {
         Ok(&ids[..allowed])
     }
 
-    async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<i64>> {
+    async fn renew_at_leader(self, ids: &[LeaseId]) -> Result<Vec<i64>> {
         let ttls = self
+            .node
             .forward_to_leader(
-                || self.keep_alives_as_leader(ids),
+                || self.renew_as_leader(ids),
                 |leader| self.hedge(move || self.node.resources.peers.renew_leases(leader, ids)),
             )
             .await?;
@@ -150,8 +149,7 @@ impl Handle {
     }
 
     /// Returns the approximate memory for a list of the keys of a lease.
-    #[doc(hidden)]
-    pub fn leased_key_bytes(&self, id: LeaseId) -> usize {
+    pub fn key_bytes(self, id: LeaseId) -> usize {
         let mut bytes = 0;
         self.node.state.lessor.lock().all_keys(id, |key| {
             bytes += 2 * (size_of::<bytes::Bytes>() + key.len());
@@ -162,23 +160,24 @@ impl Handle {
 
     /// Returns the time to live known to the leader; TTL -1 for an unknown lease.
     pub async fn time_to_live(
-        &self,
+        self,
         request: pb::LeaseTimeToLiveRequest,
         caller: &Caller,
     ) -> Result<pb::LeaseTimeToLiveResponse> {
         self.node.require_voter_or_replica()?;
-        self.authorize_user(caller)?;
+        self.node.authorize_user(caller)?;
         let (id, with_keys) = (LeaseId(request.id), request.keys);
         let response = self
+            .node
             .forward_to_leader(
                 || self.time_to_live_as_leader(request),
                 |leader| self.hedge(move || self.node.resources.peers.time_to_live(leader, request)),
             )
             .await?;
-        if with_keys && self.auth().is_enabled() {
+        if with_keys && self.node.state.auth().is_enabled() {
             // Check permissions after the leader has returned the keys, against rules at least as new as its response.
             self.node.read_barrier().await?;
-            let (auth, leases) = (self.auth(), LeaseKeys(&self.node.state.lessor));
+            let (auth, leases) = (self.node.state.auth(), LeaseKeys(&self.node.state.lessor));
             auth.authorize_lease_keys(caller.principal_in(&auth), id, &leases)?;
             for key in &response.keys {
                 auth.require_read(caller.principal_in(&auth), &KeyRange::Single(key.clone()))?;
@@ -189,11 +188,11 @@ impl Handle {
 
     /// Returns the ids of all leases, ordered by remaining time if this member is leader. The caller must be allowed to
     /// read every key of every lease.
-    pub fn leases(&self, caller: &Caller) -> Result<Vec<LeaseId>> {
-        self.authorize_user(caller)?;
+    pub fn list(self, caller: &Caller) -> Result<Vec<LeaseId>> {
+        self.node.authorize_user(caller)?;
         let now = self.node.clock.now();
         let leases = self.node.state.lessor.lock().leases(now);
-        let auth = self.auth();
+        let auth = self.node.state.auth();
         if auth.is_enabled() {
             for lease in &leases {
                 let keys = LeaseKeys(&self.node.state.lessor);
@@ -203,16 +202,19 @@ impl Handle {
         Ok(leases)
     }
 
-    /// Renews leases as leader, also for a forwarded [`Handle::keep_alives`]. Stops before one that must wait, unless it
+    /// Renews leases as leader, also for a forwarded [`Leases::renew`]. Stops before one that must wait, unless it
     /// is the first. Fails with `not a primary lessor` on other members.
-    #[seeded_bug(RoundTripBug::RenewalAtCommitIndex, self.node.revocations.last_granted(..) => None)]
+    #[seeded_bug(RoundTripBug::RenewalAtCommitIndex, self.state.revocations.last_granted(..) => None)]
     #[seeded_bug(LongLeaseBug::CheckpointNotCleared, self.clear_checkpoints(..).await? => ttls.push(1))]
-    pub async fn keep_alives_as_leader(&self, ids: &[LeaseId]) -> Result<Vec<i64>> {
+    pub async fn renew_as_leader(self, ids: &[LeaseId]) -> Result<Vec<i64>> {
         let term = self.node.engine.term();
         self.confirm_leadership(ids).await?;
         failpoint::point_async!("beforeCheckpointInLeaseRenew");
-        let ids = self.node.revocations.before_unapplied(ids, self.applied().0);
-        let granted = self.node.revocations.last_granted(ids, term);
+        let ids = self
+            .state
+            .revocations
+            .before_unapplied(ids, self.node.applied_index.get().0);
+        let granted = self.state.revocations.last_granted(ids, term);
         let committed = self.node.engine.committed();
         let is_behind = self.node.applied_index.get().0 < committed;
         let mut caught_up = false;
@@ -235,8 +237,8 @@ impl Handle {
                 Renewal::NotFound if is_behind && !caught_up && !ttls.is_empty() => break,
                 // The lease may have been granted by an entry that is committed but not applied here yet.
                 Renewal::NotFound if !caught_up => {
-                    self.confirm_leader_and_applied().await?;
-                    self.node.wait_for_earlier_leaders().await;
+                    self.node.confirm_leader_and_applied().await?;
+                    self.wait_for_earlier_leaders().await;
                     caught_up = true;
                 }
                 Renewal::NotFound => ttls.push(0),
@@ -259,18 +261,18 @@ impl Handle {
                 }
             }
             if has_ended {
-                self.node.wait_for_earlier_leaders().await;
+                self.wait_for_earlier_leaders().await;
             }
         }
         Ok(ttls)
     }
 
-    /// Returns the time to live as leader, also for a forwarded [`Handle::time_to_live`].
+    /// Returns the time to live as leader, also for a forwarded [`Leases::time_to_live`].
     pub async fn time_to_live_as_leader(
-        &self,
+        self,
         request: pb::LeaseTimeToLiveRequest,
     ) -> Result<pb::LeaseTimeToLiveResponse> {
-        self.confirm_leader_and_applied().await?;
+        self.node.confirm_leader_and_applied().await?;
         let id = LeaseId(request.id);
         let is_gone = self
             .node
@@ -280,7 +282,7 @@ impl Handle {
             .time_to_live(id, Duration::ZERO)
             .is_none();
         if is_gone {
-            self.node.wait_for_earlier_leaders().await;
+            self.wait_for_earlier_leaders().await;
         }
         let now = self.node.clock.now();
         let lessor = self.node.state.lessor.lock();
@@ -307,10 +309,8 @@ impl Handle {
     }
 
     /// Says that clients can reach this member. Until they can, a sole voter lets no lease expire.
-    #[doc(hidden)]
-    pub fn open_to_clients(&self) {
-        self.node
-            .notifiers
+    pub fn open_to_clients(self) {
+        self.state
             .is_closed_to_clients
             .store(false, std::sync::atomic::Ordering::Relaxed);
         self.node.wakeups.leases.wake();
@@ -318,7 +318,7 @@ impl Handle {
 
     /// Shortens leases to the times that the previous leader has promised. Returns false unless this member has taken up
     /// the leases as its direct successor.
-    pub fn inherit_leases(&self, handover: &lease::Handover) -> bool {
+    pub fn inherit(self, handover: &lease::Handover) -> bool {
         let accepted = self
             .node
             .state
@@ -329,11 +329,43 @@ impl Handle {
         accepted
     }
 
+    /// Reads the leases. The apply thread waits meanwhile, so `read` must be brief.
+    pub fn read<T>(self, read: impl FnOnce(&Lessor) -> T) -> T {
+        read(&self.node.state.lessor.lock())
+    }
+
+    /// Returns the keys that have expired with their leases since the last call, while this member was leader.
+    pub fn take_expired_keys(self) -> Vec<bytes::Bytes> {
+        self.node.state.lessor.lock().take_expired_keys()
+    }
+
+    /// Returns the TTL of a lease without asking another member. Only a leader knows the remaining time.
+    pub fn local_time_to_live(self, id: LeaseId) -> Option<lease::TimeToLive> {
+        self.read(|leases| leases.time_to_live(id, self.node.clock.now()))
+    }
+
+    /// Waits until the leader lease of every earlier leader has ended: a leader that was wrongly taken for dead renews
+    /// leases until then. Call before a client learns that a lease is gone.
+    #[seeded_bug(SeededBug::LeaseEndKnownEarly, return)]
+    async fn wait_for_earlier_leaders(self) {
+        /// Term of a cluster's first leader.
+        const FIRST_TERM: u64 = 2;
+        let Some(elected) = self.node.leadership.elected_at() else {
+            return;
+        };
+        let left = (elected + self.node.options.election_timeout / 2).saturating_sub(self.node.clock.now());
+        let has_rivals =
+            || self.node.engine.term() > FIRST_TERM && self.node.state.cluster().voters().count() > 1;
+        if !left.is_zero() && has_rivals() {
+            tokio::time::sleep(left).await;
+        }
+    }
+
     /// Confirms that a quorum follows this member, because only the deadlines of the current leader are valid. Cheap
     /// while the leader lease lasts. Otherwise extends `leases` first, so that they do not end during the wait.
     #[seeded_bug(SeededBug::RenewedWithoutLeadership, return Ok(()))]
-    async fn confirm_leadership(&self, leases: &[LeaseId]) -> Result<()> {
-        let node = &self.node;
+    async fn confirm_leadership(self, leases: &[LeaseId]) -> Result<()> {
+        let node = self.node;
         if !node.leads() {
             return Err(Rejection::NotPrimaryLessor.into());
         }
@@ -360,10 +392,10 @@ impl Handle {
 
     /// Waits until the revocations of `leases` up to the index `committed` are applied. Only the response of a renewal
     /// waits, so no lease ends meanwhile.
-    #[seeded_bug(OverlapBug::RenewalWaitsForStore, self.node.revocations.index_to_apply(..) => committed)]
-    async fn wait_for_revocations(&self, leases: &[LeaseId], committed: u64) -> Result<()> {
+    #[seeded_bug(OverlapBug::RenewalWaitsForStore, self.state.revocations.index_to_apply(..) => committed)]
+    async fn wait_for_revocations(self, leases: &[LeaseId], committed: u64) -> Result<()> {
         loop {
-            let index = self.node.revocations.index_to_apply(leases, committed);
+            let index = self.state.revocations.index_to_apply(leases, committed);
             // The index falls once the engine has handed out all committed entries.
             if let Ok(applied) = tokio::time::timeout(RETRY, self.node.wait_applied(index)).await {
                 return Ok(applied?);
@@ -372,7 +404,7 @@ impl Handle {
     }
 
     /// Waits until an entry of this leader is applied. Fails if its term ends first: the entry may never be committed.
-    async fn wait_applied_in_term(&self, index: u64, term: u64) -> Result<()> {
+    async fn wait_applied_in_term(self, index: u64, term: u64) -> Result<()> {
         while self.node.leadership.leading_term() == Some(term) {
             if let Ok(applied) = tokio::time::timeout(RETRY, self.node.wait_applied(index)).await {
                 return Ok(applied?);
@@ -381,21 +413,8 @@ impl Handle {
         Err(Rejection::NotPrimaryLessor.into())
     }
 
-    /// Confirms that a quorum follows this member, and waits until everything committed before the call is applied
-    /// here.
-    pub(super) async fn confirm_leader_and_applied(&self) -> Result<()> {
-        if !self.node.leads() {
-            return Err(Rejection::NotPrimaryLessor.into());
-        }
-        self.node.read_barrier().await?;
-        match self.node.leads() {
-            true => Ok(()),
-            false => Err(Rejection::NotPrimaryLessor.into()),
-        }
-    }
-
     /// Clears the checkpoints of leases in one entry, so that the next leader starts them with their full TTL.
-    async fn clear_checkpoints(&self, ids: &[LeaseId]) -> Result<()> {
+    async fn clear_checkpoints(self, ids: &[LeaseId]) -> Result<()> {
         let checkpoints = {
             let (now, mut lessor) = (self.node.clock.now(), self.node.state.lessor.lock());
             // Renewed now, so that none ends during the wait.
@@ -425,7 +444,7 @@ impl Handle {
 
     /// Sends an idempotent request again after each election timeout, because a connection can lose it without an error.
     /// The first attempt continues, because the leader may only be slow.
-    async fn hedge<T>(&self, send: impl Fn() -> BoxFuture<T>) -> T {
+    async fn hedge<T>(self, send: impl Fn() -> BoxFuture<T>) -> T {
         let interval = self.node.options.election_timeout;
         let further_attempts = async {
             tokio::time::sleep(interval).await;
@@ -440,81 +459,5 @@ impl Handle {
             response = send() => response,
             response = further_attempts => response,
         }
-    }
-
-    /// Runs a request on the leader, locally or remotely. Retries while there is no leader or the leader has changed.
-    pub(super) async fn forward_to_leader<T, Local, Remote>(
-        &self,
-        local: impl Fn() -> Local,
-        remote: impl Fn(MemberId) -> Remote,
-    ) -> Result<T>
-    where
-        Local: Future<Output = Result<T>>,
-        Remote: Future<Output = Result<T>>,
-    {
-        let deadline = self.node.clock.now() + self.node.request_timeout();
-        loop {
-            let remaining = deadline.saturating_sub(self.node.clock.now());
-            if remaining.is_zero() || self.node.is_stopping() {
-                let rejection = if self.node.is_stopping() {
-                    Rejection::Stopped
-                } else if self.node.leader().is_none() {
-                    Rejection::NoLeader
-                } else {
-                    Rejection::Timeout
-                };
-                return Err(rejection.into());
-            }
-            let changed = self.node.leadership.changed();
-            let result = match self.node.leader() {
-                None => None,
-                Some(leader) if leader == self.node.member => {
-                    tokio::time::timeout(remaining, local()).await.ok()
-                }
-                Some(leader) => {
-                    // A leader that is frozen or cut off does not close its connections.
-                    let replaced = async {
-                        loop {
-                            let changed = self.node.leadership.changed();
-                            if *self.leader_watch().borrow() != Some(leader) {
-                                break;
-                            }
-                            changed.await;
-                        }
-                    };
-                    tokio::select! {
-                        biased;
-                        result = tokio::time::timeout(remaining, remote(leader)) => result.ok(),
-                        () = replaced => None,
-                    }
-                }
-            };
-            match result {
-                Some(Ok(result)) => return Ok(result),
-                // This member was the leader and has lost the quorum.
-                Some(Err(crate::Error::Rejected(Rejection::Timeout))) if self.node.leader().is_none() => {}
-                Some(Err(error)) if is_final(&error) => return Err(error),
-                Some(Err(_)) | None => {}
-            }
-            // A new leader is asked at once.
-            let _ = tokio::time::timeout(RETRY.min(remaining), changed).await;
-        }
-    }
-}
-
-/// Returns whether a retry would fail with the same error.
-fn is_final(error: &crate::Error) -> bool {
-    match error {
-        crate::Error::Rejected(rejection) => !matches!(
-            rejection,
-            Rejection::NotPrimaryLessor
-                | Rejection::NoLeader
-                | Rejection::NotLeader
-                | Rejection::LeaderChanged
-                | Rejection::Stopped
-        ),
-        crate::Error::QuotaExceeded(_) => true,
-        // The connection to the leader broke, or it cannot read its store: it or the next leader may still succeed.
-        crate::Error::DeadlineExceeded | crate::Error::Fault(_) => false,
     }
 }

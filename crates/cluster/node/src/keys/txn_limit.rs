@@ -4,20 +4,20 @@
 //! counts provide a cheap estimate for `max-txn-keys`. Lowering `max-txn-ops` wouldn't help, because nested transactions
 //! multiply it.
 
-use super::Handle;
+use super::Keys;
 use crate::{Caller, Error, Result};
 use apply::{LeaseKeys, txn, txn_cost};
 use model::pb::etcdserverpb as pb;
 
-impl Handle {
+impl Keys<'_> {
     /// Rejects a transaction that would visit too many keys. Returns the request otherwise. Costs nothing for a
     /// transaction of single keys.
-    pub(super) async fn limit_txn(&self, request: pb::TxnRequest, caller: &Caller) -> Result<pb::TxnRequest> {
+    pub(super) async fn limit_txn(self, request: pb::TxnRequest, caller: &Caller) -> Result<pb::TxnRequest> {
         let ranges = txn_cost::ranges(&request);
         if ranges == 0 {
             return Ok(request);
         }
-        let (view, keys_max) = (self.view(), self.node.options.txn_keys_max);
+        let (view, keys_max) = (self.node.state.store.view(), self.node.options.txn_keys_max);
         let mut result = txn_cost::check(&view, &request, keys_max).map_err(Error::from);
         let mut request = request;
         if result.is_ok() && txn_cost::needs_row_check(ranges) {
@@ -41,8 +41,8 @@ impl Handle {
         result.map(|()| request)
     }
 
-    fn authorize_txn(&self, request: &pb::TxnRequest, caller: &Caller) -> Result<()> {
-        let (auth, leases) = (self.auth(), LeaseKeys(&self.node.state.lessor));
+    fn authorize_txn(self, request: &pb::TxnRequest, caller: &Caller) -> Result<()> {
+        let (auth, leases) = (self.node.state.auth(), LeaseKeys(&self.node.state.lessor));
         Ok(auth.authorize_txn(caller.principal_in(&auth), request, &leases)?)
     }
 }

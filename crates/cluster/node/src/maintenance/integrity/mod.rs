@@ -9,10 +9,59 @@ mod damage;
 pub(crate) mod hash_checks;
 mod metrics;
 pub(crate) mod monitor;
+pub(crate) mod receivers;
 pub(crate) mod snapshots;
-pub(crate) mod state;
 mod turns;
 pub(crate) mod verification;
+
+use crate::state::shared::Shared;
+use metrics::IntegrityMetrics;
+use parking_lot::Mutex;
+use snapshots::Outgoing;
+use startup::repair::Damage;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Weak};
+use storage::Backend;
+use tokio::sync::{Notify, watch};
+use turns::Turns;
+
+/// Findings about the files of a node, and the snapshots that wait for a verification.
+pub(crate) struct Integrity {
+    node: Arc<Shared>,
+    /// Damage that a verification has found, and the store that has it. An installed snapshot ends it.
+    damaged_store: Mutex<Option<(Weak<dyn Backend>, String)>>,
+    log: Mutex<Option<String>>,
+    /// Set when the member should stop for a repair.
+    needs_repair: watch::Sender<Option<Damage>>,
+    turns: Mutex<Turns>,
+    /// Whether the regular verification has begun.
+    is_verifying: AtomicBool,
+    /// Snapshots whose receivers are to be asked for their storage engine, and those to be verified.
+    unasked: Mutex<Vec<Outgoing>>,
+    outgoing: Mutex<Vec<Outgoing>>,
+    /// Wakes the task that asks the receivers.
+    has_unasked: Notify,
+    next_scratch: AtomicU64,
+    metrics: IntegrityMetrics,
+}
+
+impl Integrity {
+    pub(super) fn new(node: Arc<Shared>) -> prometheus::Result<Integrity> {
+        Ok(Integrity {
+            damaged_store: Mutex::default(),
+            log: Mutex::default(),
+            needs_repair: watch::Sender::new(None),
+            turns: Mutex::default(),
+            is_verifying: AtomicBool::new(false),
+            unasked: Mutex::default(),
+            outgoing: Mutex::default(),
+            has_unasked: Notify::new(),
+            next_scratch: AtomicU64::new(0),
+            metrics: IntegrityMetrics::register(&node.resources.registry)?,
+            node,
+        })
+    }
+}
 
 seeded_bugs::declare! {
     /// Bugs that the simulator's runs with damaged files must find.

@@ -1,9 +1,9 @@
 //! Decides whether a new voter must wait for its first contact, and adds it then. `membership/src/pending.rs` has the rules.
 
-use super::Handle;
+use super::{MemberState, Members};
 use crate::capabilities::{Capability, first_without};
 use crate::engine::state_machine::encode_change;
-use crate::state::inner::NodeInner;
+use crate::state::core::Core;
 use membership::{Change, Cluster, Member};
 use model::MemberId;
 use seeded_bugs::seeded_bug;
@@ -21,11 +21,15 @@ seeded_bugs::declare! {
     }
 }
 
-impl Handle {
+impl Members<'_> {
     /// Returns whether the quorum would depend on a new voter, and the voters that are up can wait for its first contact.
     #[seeded_bug(PendingVoterBug::CountsAtOnce, return false)]
-    pub(super) async fn new_voter_must_wait(&self) -> bool {
-        let (cluster, own, peers) = (self.cluster(), self.member_id(), &*self.node.resources.peers);
+    pub(super) async fn new_voter_must_wait(self) -> bool {
+        let (cluster, own, peers) = (
+            self.node.state.cluster(),
+            self.node.member,
+            &*self.node.resources.peers,
+        );
         let is_up = |voter: &&Member| voter.id == own || peers.connected_for(voter.id).is_some();
         let up = Vec::from_iter(cluster.voters().filter(is_up).cloned());
         if cluster.keeps_quorum_with_new_voter(up.len()) {
@@ -37,11 +41,13 @@ impl Handle {
             .is_none()
     }
 
-    async fn add_pending_voter(&self, id: MemberId) -> crate::Result<()> {
-        let _guard = self.node.member_changes.lock().await;
+    async fn add_pending_voter(self, id: MemberId) -> crate::Result<()> {
+        let _guard = self.state.changing.lock().await;
         // A removal or an update may have been ahead of this.
-        self.confirm_leader_and_applied().await?;
+        self.node.confirm_leader_and_applied().await?;
         let Some(voter) = self
+            .node
+            .state
             .cluster()
             .pending_voters()
             .find(|voter| voter.id == id)
@@ -57,8 +63,8 @@ impl Handle {
 /// Adds each pending voter that is in contact with this member, while it leads.
 #[seeded_bug(PendingVoterBug::AddedWithoutContact, node.resources.peers.has_contact(voter.id) => true)]
 #[seeded_bug(PendingVoterBug::NeverAdded, node.leads() => false)]
-pub(crate) async fn run(node: Arc<NodeInner>) {
-    let handle = Handle { node: node.clone() };
+pub(crate) async fn run(node: Core, state: Arc<MemberState>) {
+    let members = Members::new(&node, &state);
     loop {
         let next_look = async {
             node.until_change(|| node.state.cluster().pending_voters().next().is_some())
@@ -73,7 +79,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         for voter in node.state.cluster().pending_voters() {
             if node.leads()
                 && node.resources.peers.has_contact(voter.id)
-                && let Err(error) = handle.add_pending_voter(voter.id).await
+                && let Err(error) = members.add_pending_voter(voter.id).await
             {
                 tracing::warn!(member = %voter.id, %error, "cannot add the new voter yet; will retry");
             }

@@ -2,14 +2,13 @@
 //! member that differs from the majority raises the CORRUPT alarm, which stops all writes before the corruption spreads
 //! into backups.
 
-use crate::state::inner::NodeInner;
-use crate::{Error, Handle, Result};
+use crate::state::core::Core;
+use crate::{Error, Maintenance, Result};
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::pb::etcdserverpb::{AlarmRequest, AlarmType, HashKvResponse};
 use model::{MemberId, Request, Revision};
 use mvcc::HashKv;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// Timeout of a request for the hash of a member.
@@ -28,10 +27,10 @@ pub struct CorruptionChecks {
     pub compactions: Option<Duration>,
 }
 
-impl Handle {
+impl Maintenance<'_> {
     /// Compares the data of this member with that of all members that respond. Fails if any has the same history but
     /// different data. Call before serving clients.
-    pub async fn check_initial_corruption(&self) -> Result<()> {
+    pub async fn check_initial_corruption(self) -> Result<()> {
         let differing = self.differing_members().await?;
         if differing.is_empty() {
             tracing::info!("initial corruption check passed");
@@ -47,14 +46,14 @@ impl Handle {
 
     /// Returns the members that have the same history as this one, but different data. Skips those that do not respond.
     /// Reads all keys.
-    pub async fn differing_members(&self) -> Result<Vec<MemberId>> {
-        let own = own_hash(&self.node).await?;
-        Ok(differing_from(&self.node, own).await)
+    pub async fn differing_members(self) -> Result<Vec<MemberId>> {
+        let own = own_hash(self.node).await?;
+        Ok(differing_from(self.node, own).await)
     }
 
     /// Begins the periodic checks of the options, which run while this member is leader. Call after the initial check,
     /// within a tokio runtime.
-    pub fn start_corruption_checks(&self) {
+    pub fn start_corruption_checks(self) {
         let checks = self.node.options.corruption_checks;
         if let Some(interval) = checks.periodic {
             tokio::spawn(repeat(self.node.clone(), interval, async |node, _: &mut ()| {
@@ -70,11 +69,7 @@ impl Handle {
 }
 
 /// Calls `check` at each interval in which this member is leader. `state` persists between calls.
-async fn repeat<M: Default>(
-    node: Arc<NodeInner>,
-    interval: Duration,
-    check: impl AsyncFn(&NodeInner, &mut M),
-) {
+async fn repeat<M: Default>(node: Core, interval: Duration, check: impl AsyncFn(&Core, &mut M)) {
     let (mut state, mut pause) = (M::default(), interval.min(FIRST_WAIT_MAX));
     loop {
         tokio::select! {
@@ -90,7 +85,7 @@ async fn repeat<M: Default>(
 }
 
 /// Returns the members that have another hash than `own` for the same history.
-pub(super) async fn differing_from(node: &NodeInner, own: HashKv) -> Vec<MemberId> {
+pub(super) async fn differing_from(node: &Core, own: HashKv) -> Vec<MemberId> {
     let differs =
         |other: &HashKvResponse| other.compact_revision == own.compact_revision.0 && other.hash != own.hash;
     let responses = peer_hashes(node, own.hash_revision).await.into_iter();
@@ -100,13 +95,13 @@ pub(super) async fn differing_from(node: &NodeInner, own: HashKv) -> Vec<MemberI
         .collect()
 }
 
-async fn own_hash(node: &NodeInner) -> Result<HashKv> {
+async fn own_hash(node: &Core) -> Result<HashKv> {
     let store = node.state.store.clone();
     Ok(node.blocking(move || store.hash_kv(Revision(0))).await??)
 }
 
 /// Returns the hashes of all other members at a revision; `None` for those that fail to respond.
-async fn peer_hashes(node: &NodeInner, revision: Revision) -> Vec<(MemberId, Option<HashKvResponse>)> {
+async fn peer_hashes(node: &Core, revision: Revision) -> Vec<(MemberId, Option<HashKvResponse>)> {
     let cluster = node.state.cluster();
     let mut responses = Vec::new();
     for member in cluster.members().filter(|member| member.id != node.member) {
@@ -127,7 +122,7 @@ async fn peer_hashes(node: &NodeInner, revision: Revision) -> Vec<(MemberId, Opt
     responses
 }
 
-async fn raise_corrupt_alarm(node: &NodeInner, member: MemberId) {
+async fn raise_corrupt_alarm(node: &Core, member: MemberId) {
     let Ok(voter) = node.as_voter() else { return };
     tracing::error!(%member, "data of this member differs from the majority; raising CORRUPT alarm");
     let request = Request::Alarm(AlarmRequest {
@@ -141,7 +136,7 @@ async fn raise_corrupt_alarm(node: &NodeInner, member: MemberId) {
 }
 
 /// Compares all data up to the current revision.
-async fn check_current_revision(node: &NodeInner) -> Result<()> {
+async fn check_current_revision(node: &Core) -> Result<()> {
     let first = own_hash(node).await?;
     let responses = peer_hashes(node, first.hash_revision).await;
     node.read_barrier().await?;
@@ -188,7 +183,7 @@ fn find_corrupt_member(
 
 /// Compares the hashes of the newest compactions that all members have executed. `checked` is the newest compaction
 /// that matched on all members.
-async fn check_compactions(node: &NodeInner, checked: &mut Revision) {
+async fn check_compactions(node: &Core, checked: &mut Revision) {
     let mut hashes = node.state.store.compaction_hashes();
     hashes.retain(|hash| hash.hash_revision > *checked);
     hashes.sort_by_key(|hash| std::cmp::Reverse(hash.hash_revision));

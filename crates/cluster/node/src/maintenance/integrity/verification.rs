@@ -1,6 +1,6 @@
 //! Reads all files regularly, so that damage is found while other members still have the data.
 
-use super::IntegrityBug;
+use super::{Integrity, IntegrityBug};
 use crate::jobs::job::{Job, NEVER};
 use crate::state::shared::Shared;
 use seeded_bugs::seeded_bug;
@@ -19,15 +19,17 @@ const FIRST_WAIT_MAX: Duration = Duration::from_secs(10 * 60);
 /// Schedule of the verifications.
 pub(crate) struct Verification {
     node: Arc<Shared>,
+    integrity: Arc<Integrity>,
     due: Option<Duration>,
     /// Without a thread of its own, the job must not pause.
     is_paced: bool,
 }
 
 impl Verification {
-    pub fn new(node: Arc<Shared>, is_paced: bool) -> Verification {
+    pub fn new(node: Arc<Shared>, integrity: Arc<Integrity>, is_paced: bool) -> Verification {
         Verification {
             node,
+            integrity,
             due: None,
             is_paced,
         }
@@ -35,13 +37,13 @@ impl Verification {
 
     fn verify_store(&self, pace: Pace<'_>) -> Result<Verified, String> {
         let store = self.node.store.backend();
-        let verified = store.verify(&self.node.scratch("verify"), pace);
-        verified.map_err(|error| self.node.note_store_error(&store, error).to_string())
+        let verified = store.verify(&self.integrity.scratch("verify"), pace);
+        verified.map_err(|error| self.integrity.note_store_error(&store, error).to_string())
     }
 
     fn verify_log(&self, pace: Pace<'_>) -> Result<Verified, String> {
-        let integrity = &self.node.integrity;
-        let reader = integrity.log_reader.get().ok_or("the log is not open")?;
+        let integrity = &self.integrity;
+        let reader = self.node.log_reader.get().ok_or("the log is not open")?;
         match reader.verify(&|bytes| pace.after(bytes)) {
             Ok(None) => Ok(Verified::Interrupted),
             Ok(Some(bytes)) => {
@@ -61,7 +63,7 @@ impl Verification {
 
     /// Returns whether the part is intact.
     fn report(&self, part: Part, result: Result<Verified, String>) -> bool {
-        let (metrics, part) = (&self.node.integrity.metrics, part.name());
+        let (metrics, part) = (&self.integrity.metrics, part.name());
         match result {
             Ok(Verified::Intact { bytes }) => {
                 let time = self.node.clock.time_of_day().as_secs() as i64;
@@ -83,7 +85,7 @@ impl Job for Verification {
     #[seeded_bug(IntegrityBug::LogNotVerified, self.report(Part::Log, self.verify_log(pace)) => true)]
     fn turn(&mut self, now: Duration) -> Duration {
         let node = self.node.clone();
-        let has_begun = node.integrity.is_verifying.load(Ordering::Relaxed);
+        let has_begun = self.integrity.is_verifying.load(Ordering::Relaxed);
         let Some(interval) = node.options.verify_files_interval.filter(|_| has_begun) else {
             return NEVER;
         };

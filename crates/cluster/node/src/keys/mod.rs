@@ -1,7 +1,10 @@
 //! Key requests: writes are proposed, reads are served from a view.
 
-use super::Handle;
+mod txn_limit;
+
+use crate::error::unexpected;
 use crate::jobs::job::SOON;
+use crate::state::core::Core;
 use crate::{Caller, Error, ReadPermit, RequestStats, Result};
 use apply::{LeaseKeys, txn};
 use auth::{AuthSnapshot, Principal};
@@ -33,7 +36,7 @@ seeded_bugs::declare! {
     }
 }
 
-/// A read for [`Handle::get_now`].
+/// A read for [`Keys::get_now`].
 pub struct KeyRead<'a> {
     /// Permission to begin.
     pub permit: &'a ReadPermit,
@@ -43,7 +46,7 @@ pub struct KeyRead<'a> {
     pub caller: &'a Caller,
 }
 
-/// Result of [`Handle::get_now`].
+/// Result of [`Keys::get_now`].
 pub struct NewestVersion<'a> {
     /// Revision of the store.
     pub revision: Revision,
@@ -51,47 +54,21 @@ pub struct NewestVersion<'a> {
     pub kv: Option<&'a [u8]>,
 }
 
-impl Handle {
-    /// Proposes a request and waits until it is applied here. For every [`Request`] without a method of its own below:
-    /// puts, deletes, and all auth requests except Authenticate. Passwords must be hashed before with
-    /// [`Handle::hash_password`].
-    pub async fn propose(&self, request: Request, caller: &Caller) -> Result<Response> {
-        if request.changes_permissions() {
-            self.prepare_permission_change(&request, caller).await?;
-        }
-        RequestStats::describe(&request, caller);
-        self.node.propose(request, caller).await
-    }
+/// Ranges, transactions and compactions. All their state is in the store.
+#[derive(Clone, Copy)]
+pub struct Keys<'a> {
+    node: &'a Core,
+}
 
-    /// Rejects old credentials. Revokes a permission that the request is meant to reduce, because a grant alone would
-    /// not always do that; see [`auth::AuthSnapshot::revocation_before`].
-    #[seeded_bug(
-        CredentialsBug::ChangeRejectedEarly,
-        if self.auth().is_enabled() && self.raft().status().last_index > self.applied().0 {
-            return Err(Rejection::AuthOldRevision.into());
-        }
-    )]
-    async fn prepare_permission_change(&self, request: &Request, caller: &Caller) -> Result<()> {
-        let auth = self.auth();
-        auth.admit(caller.principal_in(&auth), request)?;
-        let Some(revocation) = auth.revocation_before(request) else {
-            return Ok(());
-        };
-        match self.node.propose(revocation, caller).await {
-            // Another request has revoked it meanwhile.
-            Ok(_) | Err(Error::Rejected(Rejection::PermissionNotGranted)) => Ok(()),
-            Err(error) => Err(error),
-        }
+impl<'a> Keys<'a> {
+    pub(crate) fn new(node: &'a Core) -> Self {
+        Keys { node }
     }
+}
 
-    /// Waits until everything committed before the call is applied, so that subsequent reads are linearizable.
-    /// Concurrent callers share one ReadIndex.
-    pub async fn read_barrier(&self) -> Result<()> {
-        Ok(self.node.read_barrier().await?)
-    }
-
+impl Keys<'_> {
     /// Reads a range. Linearizable unless the request is serializable.
-    pub async fn range(&self, request: pb::RangeRequest, caller: &Caller) -> Result<pb::RangeResponse> {
+    pub async fn range(self, request: pb::RangeRequest, caller: &Caller) -> Result<pb::RangeResponse> {
         let response = self
             .read(request, caller, |view, request| view.range(request))
             .await?;
@@ -99,8 +76,8 @@ impl Handle {
         Ok(response)
     }
 
-    /// Like [`Handle::range`], but returns the encoded response.
-    pub async fn range_wire(&self, request: pb::RangeRequest, caller: &Caller) -> Result<EncodedRange> {
+    /// Like [`Keys::range`], but returns the encoded response.
+    pub async fn range_wire(self, request: pb::RangeRequest, caller: &Caller) -> Result<EncodedRange> {
         let response = self
             .read(request, caller, |view, request| view.range_wire(request))
             .await?;
@@ -109,7 +86,7 @@ impl Handle {
     }
 
     async fn read<T: Send + 'static>(
-        &self,
+        self,
         request: pb::RangeRequest,
         caller: &Caller,
         read: fn(&MeteredView, &pb::RangeRequest) -> mvcc::Result<T>,
@@ -135,7 +112,7 @@ impl Handle {
 
     /// Reads a range at once, on the current thread. Only for requests that read one key or count.
     pub fn range_now(
-        &self,
+        self,
         permit: &ReadPermit,
         request: &pb::RangeRequest,
         caller: &Caller,
@@ -146,8 +123,8 @@ impl Handle {
 
     /// Reads the newest versions of several keys at once, on the current thread, which costs less than as many ranges.
     /// Passes the result of each read to `respond`, with its position in `reads`.
-    pub fn get_now(&self, reads: &[KeyRead<'_>], respond: &mut dyn FnMut(usize, Result<NewestVersion<'_>>)) {
-        let auth = self.auth();
+    pub fn get_now(self, reads: &[KeyRead<'_>], respond: &mut dyn FnMut(usize, Result<NewestVersion<'_>>)) {
+        let auth = self.node.state.auth();
         let mut permitted = Vec::with_capacity(reads.len());
         let mut keys = Vec::with_capacity(reads.len());
         for (position, read) in reads.iter().enumerate() {
@@ -160,7 +137,7 @@ impl Handle {
                 Err(rejection) => respond(position, Err(rejection.into())),
             }
         }
-        let view = self.view();
+        let view = self.node.state.store.view();
         let revision = view.revision();
         view.newest_versions(&keys, &mut |index, version| {
             let (position, read) = permitted[index];
@@ -172,7 +149,7 @@ impl Handle {
 
     /// Records a range that began at `started`, and checks whether its caller may still read it.
     fn end_range<T>(
-        &self,
+        self,
         started: Duration,
         caller: &Caller,
         keys: impl FnOnce() -> KeyRange,
@@ -187,7 +164,7 @@ impl Handle {
 
     /// Returns the view for a stream of ranges, after the read barrier (unless serializable) and the permission check.
     /// Read all chunks from this view, so that they have the same revision.
-    pub async fn range_view(&self, request: &pb::RangeRequest, caller: &Caller) -> Result<Arc<View>> {
+    pub async fn range_view(self, request: &pb::RangeRequest, caller: &Caller) -> Result<Arc<View>> {
         if !request.serializable {
             self.node.require_voter_or_replica()?;
             self.node.read_barrier().await?;
@@ -198,17 +175,16 @@ impl Handle {
     }
 
     /// Returns whether a range names a revision that this member has not reached.
-    #[doc(hidden)]
-    pub fn is_ahead(&self, request: &pb::RangeRequest) -> bool {
-        request.revision > 0 && request.revision > self.view().revision().0
+    pub fn is_ahead(self, request: &pb::RangeRequest) -> bool {
+        request.revision > 0 && request.revision > self.node.state.store.view().revision().0
     }
 
     /// The client may have its revision from another member. A serializable read must get an answer without a quorum
     /// too, so this waits no longer than an election takes.
-    async fn try_to_catch_up(&self) {
+    async fn try_to_catch_up(self) {
         // Boxed, because the state of all reads would grow.
         let _ = Box::pin(tokio::time::timeout(
-            2 * self.election_timeout(),
+            2 * self.node.options.election_timeout,
             self.node.read_barrier(),
         ))
         .await;
@@ -218,25 +194,24 @@ impl Handle {
     /// before keys that it protects.
     #[seeded_bug(
         CredentialsBug::ReadRejectedEarly,
-        if request.serializable && self.auth().is_enabled() && self.raft().status().last_index > self.applied().0 {
+        if request.serializable && self.node.state.auth().is_enabled() && self.node.engine.status().last_index > self.node.applied_index.get().0 {
             return Err(Rejection::AuthOldRevision.into());
         }
     )]
-    fn authorized_view(&self, request: &pb::RangeRequest, caller: &Caller) -> Result<Arc<View>> {
+    fn authorized_view(self, request: &pb::RangeRequest, caller: &Caller) -> Result<Arc<View>> {
         let keys = keys_of(request);
-        let auth = self.auth();
+        let auth = self.node.state.auth();
         auth.require_read(caller.principal_in(&auth), &keys)?;
-        Ok(self.view())
+        Ok(self.node.state.store.view())
     }
 
     /// Fails if a transaction that writes would be rejected for a permission, its size or a quota. Has no effect.
-    #[doc(hidden)]
-    pub fn rehearse_txn(&self, request: pb::TxnRequest, caller: &Caller) -> Result<()> {
+    pub fn rehearse_txn(self, request: pb::TxnRequest, caller: &Caller) -> Result<()> {
         self.node.rehearse(Request::Txn(request), caller)
     }
 
     /// Executes a transaction. One that only reads does not go through raft.
-    pub async fn txn(&self, request: pb::TxnRequest, caller: &Caller) -> Result<pb::TxnResponse> {
+    pub async fn txn(self, request: pb::TxnRequest, caller: &Caller) -> Result<pb::TxnResponse> {
         RequestStats::describe_txn(&request, caller);
         self.node.require_voter_or_replica()?;
         let request = self.limit_txn(request, caller).await?;
@@ -250,15 +225,15 @@ impl Handle {
             self.node.read_barrier().await?;
         } else if request.success.is_empty() && request.failure.is_empty() {
             // Its client has not asked for a serializable read. It usually checks that it holds a lock.
-            self.catch_up_with_followers().await;
+            self.node.catch_up_with_followers().await;
         } else if ranges(&request).any(|range| self.is_ahead(range)) {
             self.try_to_catch_up().await;
         }
         let leases = LeaseKeys(&self.node.state.lessor);
-        let auth = self.auth();
+        let auth = self.node.state.auth();
         auth.authorize_txn(caller.principal_in(&auth), &request, &leases)?;
         let view = MeteredView {
-            view: self.view(),
+            view: self.node.state.store.view(),
             memory: caller.memory.clone(),
         };
         let mut scans = 0;
@@ -285,11 +260,11 @@ impl Handle {
 
     /// Compacts the history. With `physical`, returns after this member has removed it from the store. Needs root.
     pub async fn compact(
-        &self,
+        self,
         request: pb::CompactionRequest,
         caller: &Caller,
     ) -> Result<pb::CompactionResponse> {
-        self.authorize_root(caller)?;
+        self.node.authorize_root(caller)?;
         let (revision, physical) = (Revision(request.revision), request.physical);
         let response = self.node.propose(Request::Compaction(request), caller).await?;
         let Response::Compaction(response) = response else {
@@ -307,24 +282,24 @@ impl Handle {
     }
 
     /// Returns the parts of a range that the caller may read, in order. Rejects a caller that may read none of it.
-    pub fn readable(&self, keys: &KeyRange, caller: &Caller) -> Result<Vec<KeyRange>> {
-        let auth = self.auth();
+    pub fn readable(self, keys: &KeyRange, caller: &Caller) -> Result<Vec<KeyRange>> {
+        let auth = self.node.state.auth();
         Ok(auth.readable(caller.principal_in(&auth), keys)?)
     }
 
     /// Rejects a watch of keys that the caller may not read. Pass the range exactly as it will be watched.
-    pub fn authorize_watch(&self, keys: &KeyRange, caller: &Caller) -> Result<()> {
-        let auth = self.auth();
+    pub fn authorize_watch(self, keys: &KeyRange, caller: &Caller) -> Result<()> {
+        let auth = self.node.state.auth();
         Ok(auth.require_read(caller.principal_in(&auth), keys)?)
     }
 
     /// Repeats the permission check of a read if users or roles have changed since its caller was identified.
     fn recheck(
-        &self,
+        self,
         caller: &Caller,
         check: impl FnOnce(&AuthSnapshot, Principal<'_>) -> Result<(), Rejection>,
     ) -> Result<(), Rejection> {
-        let auth = self.auth();
+        let auth = self.node.state.auth();
         if !auth.is_enabled() || caller.auth_revision == auth.revision() {
             return Ok(());
         }
@@ -374,10 +349,4 @@ fn is_short(request: &pb::RangeRequest, view: &View) -> bool {
     let is_limited = (1..=SHORT_LIMIT).contains(&request.limit)
         && (!filtered && request.sort_order == 0 || has_few_keys());
     request.range_end.is_empty() || request.count_only || is_limited
-}
-
-/// Reports a response whose type does not match the request, which is a bug.
-pub(super) fn unexpected(response: &Response) -> Error {
-    tracing::error!(?response, "internal error: response type does not match request");
-    Error::Fault("internal error: response type does not match request".to_owned())
 }
