@@ -19,7 +19,7 @@ pub mod client {
 
 #[cfg(feature = "member")]
 pub mod member {
-    #![doc = include_str!("../../app/member/README.md")]
+    #![doc = include_str!("../../member/README.md")]
 
     pub use ::member::{Config, Member, StoreOpener, configure, configure_with, enable_import_previews};
 }
@@ -49,7 +49,7 @@ pub mod programs {
 }
 
 pub mod storage {
-    #![doc = include_str!("../../store/storage/README.md")]
+    #![doc = include_str!("../../storage/README.md")]
 
     pub use ::storage::{
         Backend, Batch, CheckpointVerifier, ColumnFamily, Cursor, Error, ErrorKind, Extent, KeyFilter, Op,
@@ -60,7 +60,7 @@ pub mod storage {
 }
 
 pub mod raft {
-    #![doc = include_str!("../../consensus/raft-engine/README.md")]
+    #![doc = include_str!("../../raft-engine/README.md")]
 
     pub use raft_engine::{
         AppliedPosition, Bootstrap, ChangeKind, Checkpoint, CommittedEntry, ConfChange, ConfChangeResult,
@@ -73,7 +73,7 @@ pub mod raft {
 }
 
 pub mod wal {
-    #![doc = include_str!("../../consensus/wal/README.md")]
+    #![doc = include_str!("../../wal/README.md")]
 
     pub use ::wal::{
         CrashPolicy, Dir, Disk, Entry, Error, FaultyDir, File, LostTail, MemoryDir, Options, Reader, Record,
@@ -82,7 +82,7 @@ pub mod wal {
 }
 
 pub mod mvcc {
-    #![doc = include_str!("../../store/mvcc/README.md")]
+    #![doc = include_str!("../../mvcc/README.md")]
 
     pub use ::mvcc::{
         ChangesLimit, Error, FinishedCompaction, HashKv, KeyChange, Kv, Options, Progress, PurgeProgress,
@@ -91,13 +91,13 @@ pub mod mvcc {
 }
 
 pub mod lease {
-    #![doc = include_str!("../../store/lease/README.md")]
+    #![doc = include_str!("../../lease/README.md")]
 
     pub use ::lease::{Checkpoint, Error, Lease, Lessor, Options, Renewal, TimeToLive, lock, rows};
 }
 
 pub mod watch {
-    #![doc = include_str!("../../store/watch/README.md")]
+    #![doc = include_str!("../../watch/README.md")]
 
     pub use ::watch::{Error, Hub, Options, Stats, StreamOptions, WatchReceiver, WatchSender};
 }

@@ -1,6 +1,6 @@
 //! Missing and corrupt files. After a restart, the member must serve all data, or refuse to and log what to do.
 //!
-//! Corrupt logs are tested in crates/consensus/wal, corrupt files of the storage engines in crates/store/storage.
+//! Corrupt logs are tested in crates/wal, corrupt files of the storage engines in crates/storage.
 
 use e2e_tests::{Cluster, Setup, connect, eventually};
 use std::collections::BTreeMap;

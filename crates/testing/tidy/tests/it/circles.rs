@@ -45,7 +45,7 @@ fn circles_of_files_are_small() {
 /// Fault: the transport depends on a node, or a service on the way in which its call has arrived.
 #[test]
 fn imports_of_the_gateway_run_one_way() {
-    let graph = graph(&sources("crates/frontend/gateway/src/"));
+    let graph = graph(&sources("crates/gateway/src/"));
     let layer = |module: &Module| {
         let first = module.first().map_or("", String::as_str);
         let layer = LAYERS.iter().position(|layer| layer.contains(&first));

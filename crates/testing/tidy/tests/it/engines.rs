@@ -4,13 +4,13 @@ use std::path::PathBuf;
 
 /// Sources whose code may name an engine.
 const ALLOWED: &[&str] = &[
-    "crates/app/storage-engines/src/built_in.rs",
-    "crates/store/rocksdb-toolchain",
-    "crates/store/storage-fjall",
-    "crates/store/storage-rocksdb",
+    "crates/storage-engines/src/built_in.rs",
+    "crates/rocksdb-toolchain",
+    "crates/storage-fjall",
+    "crates/storage-rocksdb",
     "crates/testing",
     // Their results are the built-in engines.
-    "crates/recovery/startup/src/engines/identify.rs",
+    "crates/startup/src/engines/identify.rs",
 ];
 
 /// The example in the help of `quorateutl convert` has to choose some engine.

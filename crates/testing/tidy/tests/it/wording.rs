@@ -5,17 +5,17 @@ use crate::structure::sources;
 /// Files that search texts for phrases. They read the errors of others, or define a format and test it.
 const READERS: &[&str] = &[
     // Formats.
-    "base/model/src/sentences.rs",
+    "model/src/sentences.rs",
     // Reads the runbooks in the manual.
-    "frontend/console/src/problems/remedies.rs",
+    "console/src/problems/remedies.rs",
     // Libraries that return only texts.
-    "base/document/src/json.rs",
-    "base/support/src/fs.rs",
+    "document/src/json.rs",
+    "support/src/fs.rs",
     "client/src/error.rs",
     "client/src/transport/connection.rs",
     "ctl/src/go/mod.rs",
-    "recovery/archive/src/destination/",
-    "store/storage-rocksdb/",
+    "archive/src/destination/",
+    "storage-rocksdb/",
 ];
 
 const SEARCHES: [&str; 9] = [
@@ -114,7 +114,7 @@ fn the_product_does_not_search_messages_for_phrases() {
     );
 }
 
-const REJECTIONS: &str = "base/model/src/rejection.rs";
+const REJECTIONS: &str = "model/src/rejection.rs";
 
 /// Phrases that pages and scripts look for, because they cannot use our types, and the files that write them.
 const FORMATS: &[(&str, &str)] = &[
@@ -133,22 +133,22 @@ const FORMATS: &[(&str, &str)] = &[
     ("too many requests", REJECTIONS),
     ("user name is empty", REJECTIONS),
     ("user name not found", REJECTIONS),
-    ("larger than max", "base/model/src/sentences.rs"),
-    ("CommonName of client", "frontend/gateway/src/http/access.rs"),
-    ("request body too large", "frontend/gateway/src/json/request.rs"),
-    ("object larger than", "frontend/gateway/src/json/split.rs"),
-    ("too large for the", "recovery/key-file/src/isolation/parent.rs"),
-    ("too large for the", "recovery/key-file/src/preview.rs"),
+    ("larger than max", "model/src/sentences.rs"),
+    ("CommonName of client", "gateway/src/http/access.rs"),
+    ("request body too large", "gateway/src/json/request.rs"),
+    ("object larger than", "gateway/src/json/split.rs"),
+    ("too large for the", "key-file/src/isolation/parent.rs"),
+    ("too large for the", "key-file/src/preview.rs"),
     // The console offers a control for each flag that the preview of an import suggests.
-    ("add --exact-prefix", "recovery/key-file/src/contents.rs"),
-    ("add --exact-prefix", "recovery/key-file/src/joints.rs"),
-    ("add --exact-prefix", "recovery/restore-prefix/src/neighbours.rs"),
-    ("with --document", "base/document/src/options.rs"),
+    ("add --exact-prefix", "key-file/src/contents.rs"),
+    ("add --exact-prefix", "key-file/src/joints.rs"),
+    ("add --exact-prefix", "restore-prefix/src/neighbours.rs"),
+    ("with --document", "document/src/options.rs"),
     // It flattens a file whose refusal names this flag.
-    ("Add --flatten", "base/document/src/options.rs"),
+    ("Add --flatten", "document/src/options.rs"),
     // scripts/long-run waits for these.
-    ("found corrupt files", "recovery/startup/src/start/repairs.rs"),
-    ("repaired this member", "recovery/startup/src/start/repairs.rs"),
+    ("found corrupt files", "startup/src/start/repairs.rs"),
+    ("repaired this member", "startup/src/start/repairs.rs"),
 ];
 
 /// Phrases of the C library and of other libraries.
@@ -200,7 +200,7 @@ fn pages_and_scripts_read_only_listed_formats() {
         let is_shell = ["config/helm", "config/image", "config/package"]
             .iter()
             .any(|dir| file.starts_with(dir));
-        if is_shell || file.starts_with("crates/frontend/console-ui/web") {
+        if is_shell || file.starts_with("crates/console-ui/web") {
             let text = crate::read(&file).unwrap_or_default();
             let phrases = text.lines().flat_map(|line| patterns(line, is_shell));
             let is_listed = |phrase: &&str| {

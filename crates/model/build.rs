@@ -36,7 +36,7 @@ const FILES: &[&str] = &[
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let proto = "../../../proto";
+    let proto = "../../proto";
     println!("cargo:rerun-if-changed={proto}");
     let files = FILES.iter().map(|file| format!("{proto}/{file}"));
     let mut set = protox::compile(files, [proto])?;

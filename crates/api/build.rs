@@ -15,7 +15,7 @@ const FILES: &[&str] = &[
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let proto = "../../../proto";
+    let proto = "../../proto";
     println!("cargo:rerun-if-changed={proto}");
     let set = protox::compile(FILES.iter().map(|file| format!("{proto}/{file}")), [proto])?;
 

@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode, Stdio};
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
-const SCRIPT: &str = "../../../scripts/rocksdb";
+const SCRIPT: &str = "../../scripts/rocksdb";
 
 fn main() -> ExitCode {
     if let Err(error) = provide_library() {

@@ -10,7 +10,7 @@ use serde_yaml::{Mapping, Value};
 use std::path::PathBuf;
 
 fn config_dir() -> PathBuf {
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../../../config").into()
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../../config").into()
 }
 
 /// Flags that a configuration file can set, and that do something.

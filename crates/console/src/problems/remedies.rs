@@ -3,7 +3,7 @@
 use super::kinds;
 use crate::pb::finding::Kind;
 
-const RUNBOOKS: &str = include_str!("../../../../../docs/reference/alerts.md");
+const RUNBOOKS: &str = include_str!("../../../../docs/reference/alerts.md");
 
 /// Returns the next steps, and a line with the section of the manual.
 pub(super) fn advice(kind: Kind) -> String {
@@ -37,7 +37,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     fn read(path: &str) -> String {
-        std::fs::read_to_string(format!("{}/../../../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+        std::fs::read_to_string(format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
     }
 
     #[test]

@@ -5,7 +5,7 @@ use pulldown_cmark::{Alignment, Event, Options, Parser, Tag, TagEnd, html};
 use std::fmt::Write;
 use std::path::Path;
 
-const DOCS: &str = "../../../docs";
+const DOCS: &str = "../../docs";
 
 /// The folders of the manual. The pages for developers are elsewhere, and members don't serve them.
 const FOLDERS: [&str; 7] = [
@@ -121,7 +121,7 @@ fn render(page: &str, text: &str, names: &[String]) -> String {
             Event::Start(Tag::Table(alignments)) => alignments.fill(Alignment::None),
             Event::Start(Tag::Link { dest_url, .. }) => {
                 let file = dest_url.split('#').next().unwrap_or_default();
-                let target = match (page.split_once('/'), file.strip_prefix("../")) {
+                let target = match (page.split_once('/'), file.strip_prefix("../frontend/")) {
                     (None, _) => file.to_owned(),
                     (Some(_), Some(outside)) => outside.to_owned(),
                     (Some((directory, _)), None) => format!("{directory}/{file}"),

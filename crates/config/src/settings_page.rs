@@ -74,7 +74,7 @@ fn the_settings_reference_is_current() {
         blocks.extend([text.to_owned(), items.join("\n")]);
     }
     golden::check(
-        concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/settings.md"),
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/settings.md"),
         &(blocks.join("\n\n") + "\n"),
     );
 }
