@@ -22,7 +22,7 @@ fn whole_text(out: &mut Vec<u8>, name: &str, text: &str) {
         let _ = serde_json::to_writer(&mut *out, text);
     } else {
         let json = serde_json::Value::from(text).to_string();
-        out.extend_from_slice(quoting::escape_json(&json).as_bytes());
+        out.extend_from_slice(support::quoting::escape_json(&json).as_bytes());
     }
     out.push(b',');
 }

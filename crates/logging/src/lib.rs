@@ -219,8 +219,8 @@ impl Visit for Fields {
 }
 
 fn quote(text: &str) -> String {
-    let json = serde_json::Value::from(quoting::shorten(text, FIELD_BYTES_MAX)).to_string();
-    quoting::escape_json(&json).into_owned()
+    let json = serde_json::Value::from(support::quoting::shorten(text, FIELD_BYTES_MAX)).to_string();
+    support::quoting::escape_json(&json).into_owned()
 }
 
 fn level(level: &Level) -> &'static str {

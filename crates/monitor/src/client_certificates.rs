@@ -8,7 +8,7 @@ use crate::system::time_ms;
 use console::pb::Finding;
 use console::pb::finding::Kind;
 use parking_lot::Mutex;
-use quoting::Name;
+use support::quoting::Name;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;

@@ -1,7 +1,7 @@
 //! Who was rejected, and what for.
 
 use fair_table::Sender;
-use quoting::Name;
+use support::quoting::Name;
 use std::fmt::{self, Write};
 use std::net::IpAddr;
 

@@ -2,7 +2,7 @@
 
 use crate::client::Client;
 use fair_table::crowding;
-use quoting::Name;
+use support::quoting::Name;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::time::Duration;

@@ -74,7 +74,7 @@ impl Rejections {
         let Rejected { kind, request, .. } = rejected;
         let (keys, reason) = (
             rejected.keys.as_deref(),
-            &*quoting::shorten(rejected.reason, REASON_BYTES_MAX),
+            &*support::quoting::shorten(rejected.reason, REASON_BYTES_MAX),
         );
         let address = rejected.address.parse::<SocketAddr>().ok();
         let client = Client {
@@ -120,7 +120,7 @@ impl Rejections {
             _ => format!(" by user {user}"),
         };
         // The console would show text in backticks as a command to run.
-        let reason = quoting::escape(reason).replace('`', "'");
+        let reason = support::quoting::escape(reason).replace('`', "'");
         let description = format!("Rejected a {request}{keys}{user} from {address}: {reason}.");
         self.notify(client.sender(), description);
     }
@@ -185,7 +185,7 @@ mod tests {
     use super::*;
     use crate::log_limit::{LOG_INTERVAL, LOGGED_MAX, SIMILAR_MAX};
     use crate::recent::{FAILURES_MIN, FORGOTTEN_AFTER};
-    use quoting::Name;
+    use support::quoting::Name;
     use std::sync::Arc;
 
     impl Rejections {

@@ -10,6 +10,7 @@ mod seeds;
 mod settings_error;
 mod unsafe_allow;
 pub mod varint;
+pub mod quoting;
 
 pub use backoff::Backoff;
 pub use random::{SplitMix64, mix};

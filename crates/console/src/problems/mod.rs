@@ -136,7 +136,7 @@ impl Found {
                 severity: severity as i32,
                 member,
                 // It quotes names and errors, which can contain anything.
-                description: quoting::escape(&description),
+                description: support::quoting::escape(&description),
                 advice: advice.to_owned(),
             },
         ));

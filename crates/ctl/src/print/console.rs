@@ -7,7 +7,7 @@ use client::pb::mvccpb::event::EventType;
 use client::pb::quorate::console::v1::*;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, SerializeOptions};
-use quoting::escape;
+use support::quoting::escape;
 use serde::{Serialize, Serializer};
 use similar::TextDiff;
 use std::fmt::Write;

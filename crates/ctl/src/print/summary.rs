@@ -51,7 +51,7 @@ impl Summary {
 
     pub(super) fn json(&self) -> Result<String> {
         let json = self.json.as_ref().map_err(Failure::error)?;
-        Ok(format!("{}\n", quoting::escape_json(json)))
+        Ok(format!("{}\n", support::quoting::escape_json(json)))
     }
 
     pub(super) fn table(&self) -> Result<String> {
@@ -65,7 +65,7 @@ impl Summary {
         let titles = Vec::from_iter(first.keys().map(String::as_str));
         let cell = |value: Option<&Value>| match value {
             None | Some(Value::Null) => String::new(),
-            Some(Value::String(text)) => quoting::escape(text),
+            Some(Value::String(text)) => support::quoting::escape(text),
             Some(value) => value.to_string(),
         };
         let row = |record: &Map<_, _>| Vec::from_iter(titles.iter().map(|title| cell(record.get(*title))));
@@ -111,7 +111,7 @@ mod tests {
             go::table(
                 &["name", "size"],
                 &[
-                    vec![quoting::escape("a\nb"), "1".into()],
+                    vec![support::quoting::escape("a\nb"), "1".into()],
                     vec![String::new(), "2".into()]
                 ]
             )

@@ -7,7 +7,7 @@ use crate::call::response_body::ResponseBody;
 use crate::options::Options;
 use crate::shared::Shared;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri, header};
-use quoting::Name;
+use support::quoting::Name;
 use rejections::{Kind, Rejected, User, quote_key};
 use std::net::IpAddr;
 use url::Url;
@@ -52,7 +52,7 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
     let authority = authority(request);
     let host = host(authority);
     if connection.client.certificate.is_none() && !is_listed(&options.hosts, host) {
-        let host = &*quoting::shorten(host, QUOTED_BYTES_MAX);
+        let host = &*support::quoting::shorten(host, QUOTED_BYTES_MAX);
         record(&format!(
             "the host {} is not listed, which can be a DNS rebinding attack",
             Name::new(host)
@@ -67,7 +67,7 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
     let headers = request.headers();
     let own_authority = (headers.contains_key(header::ORIGIN) && is_own()).then_some(authority);
     if let Some(origin) = foreign_origin(headers, &options.cors, own_authority) {
-        let origin = &*quoting::shorten(origin, QUOTED_BYTES_MAX);
+        let origin = &*support::quoting::shorten(origin, QUOTED_BYTES_MAX);
         record(&format!(
             "it comes from a web page of another site, {}",
             quote_key(origin.as_bytes())

@@ -18,7 +18,7 @@ use futures::Stream;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Rejection};
 use node::BoxFuture;
-use quoting::Name;
+use support::quoting::Name;
 use rejections::{Kind, Rejected, User};
 use std::collections::VecDeque;
 use std::pin::Pin;

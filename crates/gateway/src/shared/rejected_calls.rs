@@ -13,7 +13,7 @@ use model::pb::etcdserverpb::{self as pb, request_op};
 use model::{KeyRange, Rejection};
 use node::RequestStats;
 use prost::Message;
-use quoting::Name;
+use support::quoting::Name;
 use rejections::{Kind, Rejected, User, quote_key};
 use tonic::Status;
 

@@ -14,7 +14,7 @@ pub(super) const SHORT_BYTES: usize = 256;
 
 /// Returns the text of an error as a client gets it.
 pub(crate) fn bounded(text: &str) -> Cow<'_, str> {
-    quoting::shorten(text, BYTES_MAX)
+    support::quoting::shorten(text, BYTES_MAX)
 }
 
 /// Bounds the message of a status before it is encoded, and keeps its other parts.
@@ -40,7 +40,7 @@ pub(super) fn shorten_headers(headers: &mut HeaderMap, bytes_max: usize) {
     let message = percent_encoding::percent_decode(encoded.as_bytes()).decode_utf8_lossy();
     let mut short = HeaderMap::new();
     // Cannot fail, because the message is percent-encoded again.
-    let _ = Status::unknown(quoting::shorten(&message, bytes_max)).add_header(&mut short);
+    let _ = Status::unknown(support::quoting::shorten(&message, bytes_max)).add_header(&mut short);
     if let Some(short) = short.remove(Status::GRPC_MESSAGE) {
         *encoded = short;
     }

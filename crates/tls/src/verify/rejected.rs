@@ -1,6 +1,6 @@
 //! Names the certificate for which a handshake has failed. The errors of rustls have no room for that.
 
-use quoting::Name;
+use support::quoting::Name;
 use std::cell::Cell;
 use x509::Certificate;
 

@@ -71,7 +71,7 @@ mod tests {
         for c in (char::MIN..'\u{3200}').chain(['\u{feff}', '\u{e0041}', char::MAX]) {
             let Name(name) = Name::new(&c.to_string().repeat(200));
             assert!(name.len() <= 112 && name.ends_with("…'"), "{name}");
-            assert_eq!(crate::escape(&name), name);
+            assert_eq!(crate::quoting::escape(&name), name);
             assert!(!name.contains(|c: char| c.is_whitespace() || "`/\\\"(),<>".contains(c)));
         }
     }
