@@ -20,7 +20,7 @@ use bytes::Bytes;
 use model::pb::quorate::attribution::v1::{ChangedRange, DescribeChangeResponse};
 use model::{ChangeTag, KeyRange, Revision};
 use mvcc::{Read, View};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -29,7 +29,7 @@ use storage::{Batch, ColumnFamily, Snapshot};
 const PREFIX: &[u8] = b"changes/";
 const KNOWN: &[u8] = b"changes-known";
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of undo in the crate `restore-prefix` must find.
     pub enum ChangeBug {
         /// Another user's revision can join a change.

@@ -21,7 +21,7 @@ use model::{
 };
 use mvcc::{Past, RevisionChanges, Store, Writer};
 use parking_lot::Mutex;
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::ops::Bound;
 use std::sync::Arc;
 use storage::{Backend, ColumnFamily, Snapshot};

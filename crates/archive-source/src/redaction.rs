@@ -6,7 +6,7 @@
 
 use model::RequestKind;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ops::Range;
 
 /// The field `simple_token` of `InternalAuthenticateRequest`.
@@ -14,7 +14,7 @@ const SECRET_FIELD: u32 = 3;
 /// Members accept no shorter secret.
 const SECRET_LEN_MIN: usize = 16;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the tests of this module must find.
     pub enum RedactionBug {
         /// The secret reaches the backup.
@@ -164,7 +164,7 @@ mod tests {
         assert!(hides_secrets_and_keeps_checksums());
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, RedactionBug, || {
+    support::seeded_bugs::test_detection!(seeded_bugs_are_found, RedactionBug, || {
         !hides_secrets_and_keeps_checksums()
     });
 

@@ -1,6 +1,6 @@
 //! Seeded bugs of the uploader.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulation of the uploader must find.
     pub enum UploadBug {
         /// An object that a listing lacks still counts as stored.
@@ -34,7 +34,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulation of the uploader must find with the actions of an operator.
     pub enum HistoryBug {
         /// A timeline whose last index the member has applied counts as its history.

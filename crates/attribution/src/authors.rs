@@ -5,7 +5,7 @@
 
 use crate::bugs::LedgerBug;
 use crate::names::shorten;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 
 /// Consecutive revisions of one author, both ends included.

@@ -1,6 +1,6 @@
 //! Seeded bugs.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of the ledger must detect.
     #[doc(hidden)]
     pub enum LedgerBug {
@@ -25,7 +25,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of the load must detect.
     #[doc(hidden)]
     pub enum LoadBug {

@@ -5,7 +5,7 @@ use crate::bugs::LedgerBug;
 use crate::names::KEY_BYTES_MAX;
 use lease::lock::Queue;
 use model::{KeyRange, LeaseId};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 
 /// Memory of a claim apart from its name, in a tree that is half full.

@@ -13,7 +13,7 @@ use model::pb::quorate::attribution::v1::leased_key::Origin;
 use model::pb::quorate::attribution::v1::leased_key_event::Kind;
 use model::{Command, KeyRange, LeaseId, Request, Revision};
 use mvcc::{KeyChange, RevisionChanges};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::time::Duration;
 

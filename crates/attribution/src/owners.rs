@@ -8,7 +8,7 @@ use crate::names::{Party, shorten};
 use fair_table::Shares;
 use model::LeaseId;
 use model::pb::quorate::attribution::v1 as pb;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

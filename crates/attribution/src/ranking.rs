@@ -2,7 +2,7 @@
 
 use crate::bugs::LoadBug;
 use model::pb::quorate::attribution::v1 as pb;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 
 /// Names that survive a pruning, for each figure. A count is too low by at most the total divided by this number.

@@ -1,6 +1,6 @@
 //! Bugs that the model of the audit log must find.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in what a record contains.
     pub enum AuditBug {
         /// A rule with `level: values` counts although an earlier rule covers the key.

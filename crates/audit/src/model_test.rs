@@ -90,4 +90,4 @@ fn transactions_are_recorded_like_their_single_keys() {
     assert_eq!(check(), Ok(()));
 }
 
-seeded_bugs::test_detection!(the_model_finds_seeded_bugs, AuditBug, || check().is_err());
+support::seeded_bugs::test_detection!(the_model_finds_seeded_bugs, AuditBug, || check().is_err());

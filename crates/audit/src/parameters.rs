@@ -7,7 +7,7 @@ use super::request::KvRequest;
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::compare::TargetUnion;
 use model::pb::etcdserverpb::request_op::Request as Op;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// Returns whether the value for these keys is recorded.
 pub(super) type RecordsValue<'a> = &'a dyn Fn(Option<KeySpan<'_>>) -> bool;

@@ -3,7 +3,7 @@
 use super::bugs::AuditBug;
 use super::key_span::KeySpan;
 use api::methods::RequestType;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// How much of a request is recorded.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -7,11 +7,11 @@ use crate::{AuthSnapshot, Principal};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of logins in a cluster must find.
     #[doc(hidden)]
     #[non_exhaustive]

@@ -6,11 +6,11 @@ use crate::permission_tree::PermissionTree;
 use model::KeyRange;
 use model::pb::authpb::permission::Type;
 use model::pb::authpb::{Permission, Role};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of permissions must find.
     #[doc(hidden)]
     #[non_exhaustive]

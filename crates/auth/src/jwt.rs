@@ -12,7 +12,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use model::Rejection;
 use ring::hmac;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use serde_json::{Value, json};
 use std::fmt;
 use std::time::Duration;

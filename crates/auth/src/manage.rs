@@ -13,7 +13,7 @@ use model::pb::authpb::permission::Type;
 use model::pb::authpb::{Permission, Role, User, UserAddOptions};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LogIndex, Rejection, Request};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 
 type Result<T = ()> = std::result::Result<T, Rejection>;

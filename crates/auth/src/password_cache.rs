@@ -7,13 +7,13 @@
 use parking_lot::Mutex;
 use ring::hmac;
 use ring::rand::SystemRandom;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 use std::fmt;
 
 const USERS_DEFAULT: usize = 10_000;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of logins must find.
     #[doc(hidden)]
     #[non_exhaustive]

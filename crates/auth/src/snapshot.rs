@@ -6,7 +6,7 @@ use crate::password;
 use bytes::Bytes;
 use model::pb::authpb::User;
 use model::{KeyRange, Rejection, Request};
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;

@@ -1,6 +1,6 @@
 //! Seeded bugs.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of the shared watch stream must find.
     pub enum WatchBug {
         /// A progress report moves a watch that was created after it.
@@ -30,7 +30,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of the shared stream of renewals must find.
     pub enum RenewalBug {
         /// The TTL counts from the response instead of the request.

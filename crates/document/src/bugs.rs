@@ -1,6 +1,6 @@
 //! Seeded bugs.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of nested documents must find.
     pub enum FileBug {
         /// The first of several merged mappings does not win.

@@ -6,7 +6,7 @@ use crate::lines::utf8;
 use crate::path::Path;
 use crate::sink::{Leaf, Sink};
 use crate::toml_events;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasher;
 use std::io::{Error, Read, Result};

@@ -11,7 +11,7 @@ use crate::sink::{Concern, Leaf, Sink, State};
 use crate::slips::{FULL_WIDTH, has_full_width_separator};
 use crate::yaml_aliases::{Events, depth_after, hold};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::HashSet;
 use std::hash::BuildHasher;
 use std::io::{Error, Read, Result};

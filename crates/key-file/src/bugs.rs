@@ -1,6 +1,6 @@
 //! Seeded bugs.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of an import's checks must find.
     pub enum ImportBug {
         /// A prune that keeps no key needs no flag.

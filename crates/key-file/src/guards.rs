@@ -6,7 +6,7 @@ use bytes::Bytes;
 use model::pb::etcdserverpb::RangeRequest;
 use model::{KeyRange, Rejection};
 use restore_prefix::{CallError, History, Kv, Plan, Revisions, RunError, Scope, quote};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::io;
 use thiserror::Error;
 

@@ -6,7 +6,7 @@ use crate::options::Options;
 use crate::read::Empty;
 use bytes::Bytes;
 use restore_prefix::{Kv, Sorter, quote};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use std::io::{Error, Result};
 

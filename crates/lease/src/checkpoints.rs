@@ -33,7 +33,7 @@ use crate::{Lease, Lessor, Options};
 use bytes::{Buf, BufMut, Bytes};
 use model::LeaseId;
 use model::pb::etcdserverpb as pb;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ const DEADLINE: &[u8] = b"lease/deadline/";
 const LONG_INTERVALS: u64 = 6;
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of checkpoints must find.
     pub enum CheckpointBug {
         /// A renewal succeeds while the deadline of its lease is on the way to the log.

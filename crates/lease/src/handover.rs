@@ -13,10 +13,10 @@
 use crate::Lessor;
 use crate::timers::{NEVER, Nanos, later, nanos};
 use model::LeaseId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of handovers must find.
     pub enum HandoverBug {
         /// The times of any earlier term are accepted.

@@ -53,9 +53,9 @@ use model::pb::etcdserverpb::response_op::Response;
 use model::pb::mvccpb::KeyValue;
 use model::{KeyRange, LeaseId};
 use prost::{DecodeError, Message};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of locks must find.
     pub enum LockBug {
         /// A repeated join takes the revision of its response for the position of its key.

@@ -2,7 +2,7 @@
 
 use crate::terms::Span;
 use crate::{Lineage, LineageBug};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::cmp::Ordering;
 
 /// Relation between the histories of two copies.
@@ -189,7 +189,7 @@ mod tests {
         assert!(is_right_for_random_copies());
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, LineageBug, || !is_right_for_random_copies(
+    support::seeded_bugs::test_detection!(seeded_bugs_are_found, LineageBug, || !is_right_for_random_copies(
     ));
 
     #[test]

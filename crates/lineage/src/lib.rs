@@ -26,7 +26,7 @@ pub use terms::Terms;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the tests of this crate must find.
     pub enum LineageBug {
         /// The longer of two logs counts as the continuation of the shorter one.

@@ -14,7 +14,7 @@
 //! | `site promote` | The clock revision, and at least a billion above the replica's | It is a log entry |
 //! | Restore on start, before the first row applies | At least a billion above all timelines. For a cluster that was lost before it uploaded any data, the start time in its timeline's name stands in for the clock | They read the same listing, and compare their results |
 
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ops::Range;
 
 /// With this rate, revisions stay below 10^14 until 2052. Lua prints them as integers up to there.
@@ -30,7 +30,7 @@ pub const PLAUSIBLE_MS: Range<u64> = 1_735_689_600_000..7_258_118_400_000;
 /// Revisions to skip if the clock is of no use. At 10,000 writes a second, this covers a day.
 pub const MARGIN: i64 = 1_000_000_000;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model must find.
     pub enum RevisionBug {
         /// A fixed number is added to the highest known revision.

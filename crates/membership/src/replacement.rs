@@ -16,11 +16,11 @@
 
 use crate::{Cluster, Member};
 use model::MemberId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 use thiserror::Error;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of this module must find.
     pub enum SuccessorBug {
         /// A voter is removed although its successor cannot be added.
@@ -382,7 +382,7 @@ mod tests {
         assert_eq!(harmed_cluster(), None);
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, SuccessorBug, || harmed_cluster().is_some());
+    support::seeded_bugs::test_detection!(seeded_bugs_are_found, SuccessorBug, || harmed_cluster().is_some());
 
     /// Tries every request in every cluster of up to five voters and a learner.
     #[test]

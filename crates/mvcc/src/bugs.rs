@@ -1,6 +1,6 @@
 //! Seeded bugs of the store.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the comparison with the model must find.
     pub enum MvccBug {
         /// A read at an old revision ignores that the key was deleted and created again.
@@ -40,7 +40,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the comparison of an imported store with its source must find.
     pub enum ImportBug {
         /// An imported compaction reports a hash of the history that its source had removed.
@@ -48,7 +48,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that let a watcher continue across a gap in its history.
     pub enum HistoryGapBug {
         /// Compaction removes a tombstone without a record.
@@ -86,7 +86,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in skipping deleted keys, which change either the result of a read or the number of rows that it takes.
     #[non_exhaustive]
     pub enum DeletedKeysBug {

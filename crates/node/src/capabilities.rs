@@ -19,13 +19,13 @@
 use crate::Peers;
 use membership::Cluster;
 use model::MemberId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Enough for a new TLS connection with round trips of a second. A timeout only postpones the decision.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the tests of the gate must find.
     pub enum CapabilityBug {
         /// Learners are not asked.
@@ -221,6 +221,6 @@ mod tests {
         assert!(decide(&[], 0));
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, CapabilityBug, || !wrong_decisions()
+    support::seeded_bugs::test_detection!(seeded_bugs_are_found, CapabilityBug, || !wrong_decisions()
         .is_empty());
 }

@@ -1,6 +1,6 @@
 //! Seeded bugs of this crate.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator's runs with damaged files and its scenarios must find.
     pub enum EngineBug {
         /// A member that has lost the end of its log votes for a candidate without those entries.
@@ -12,7 +12,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in the treatment of learners that the simulator must find.
     pub enum LearnerBug {
         /// A learner that is cut off keeps naming its leader.
@@ -22,7 +22,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in reads and grants that the simulator must find.
     pub enum RoundTripBug {
         /// A leader grants entries before its own sync.
@@ -54,7 +54,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in giving up lost entries that the simulator's runs with copied files must find.
     pub enum LogLossBug {
         /// A member that has given entries up votes for a log that is not the best.
@@ -66,7 +66,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator's scenarios with hanging disks, and with slow or narrow links, must find.
     pub enum DelayBug {
         /// A leader hands over although too few logs can store a vote.
@@ -94,7 +94,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in the choice of a successor, which the simulator must find.
     #[doc(hidden)]
     #[non_exhaustive]
@@ -104,7 +104,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in serving followers from the log on disk, which the simulator's scenario with returning members must find.
     #[doc(hidden)]
     #[non_exhaustive]

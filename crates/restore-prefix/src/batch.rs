@@ -7,7 +7,7 @@ use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 use model::{ChangeTag, Rejection};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// Size from which a transaction is sent. Servers accept 1.5 MiB by default.
 const BATCH_BYTES: usize = 512 << 10;

@@ -1,6 +1,6 @@
 //! The seeded bugs of this crate.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model in this crate's tests must find.
     pub enum PrefixBug {
         /// Writes do not check that the key is unchanged.
@@ -22,7 +22,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of plans must find.
     #[doc(hidden)]
     pub enum PlanBug {
@@ -59,7 +59,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of undo must find.
     #[doc(hidden)]
     pub enum UndoBug {

@@ -2,7 +2,7 @@
 
 use crate::PrefixBug;
 use mvcc::Kv;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// The changes that a run may make. Without any option, it only creates missing keys.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

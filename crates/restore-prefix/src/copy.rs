@@ -8,7 +8,7 @@ use crate::{Action, Policy, PrefixBug, Revisions};
 use bytes::Bytes;
 use model::KeyRange;
 use mvcc::{Kv, Read};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 use std::io;
 use std::ops::ControlFlow;

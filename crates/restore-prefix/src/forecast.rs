@@ -6,7 +6,7 @@ use crate::rehearsal::Rehearsal;
 use crate::{Action, Plan, PlanBug, Revisions, probes};
 use bytes::Bytes;
 use model::Rejection;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::io;
 
 /// What servers charge against their quota for a put, besides its key and value.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use model::pb::etcdserverpb::RangeRequest;
 use model::{KeyRange, Rejection};
 use mvcc::Kv;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 
 /// Keys in the first page, when the size of the values is still unknown.

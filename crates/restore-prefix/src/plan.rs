@@ -12,7 +12,7 @@ use crate::{Action, PlanBug, Revisions, TempFiles, UndoBug, probes};
 use bytes::Bytes;
 use model::{ChangeTag, KeyRange};
 use mvcc::Kv;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::io;
 use std::path::PathBuf;
 

@@ -11,7 +11,7 @@ use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{DeleteRangeRequest, RequestOp, TxnRequest};
 use model::{ChangeTag, Rejection};
 use prost::Message;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// Servers accept gRPC messages that are this much larger than `max-request-bytes`.
 const GRPC_OVERHEAD_BYTES: usize = 512 << 10;

@@ -16,7 +16,7 @@ use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{Compare, RangeRequest, RangeResponse, TxnRequest};
 use prost::Message;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// The beginnings of the strings. The revision that the write expects and the value follow.
 const PUT: &[u8] = b"quorate.rehearsal.put:";

@@ -4,7 +4,7 @@ use crate::spool::{CHUNK_BYTES, Reader, Spool};
 use crate::{PlanBug, TempFiles};
 use bytes::Bytes;
 use mvcc::Kv;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;

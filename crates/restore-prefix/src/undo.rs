@@ -9,7 +9,7 @@ use model::pb::etcdserverpb::RangeRequest;
 use model::pb::quorate::attribution::v1::DescribeChangeResponse;
 use model::{KeyRange, Rejection};
 use mvcc::Kv;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::io;
 use std::path::Path;
 use thiserror::Error;

@@ -1,6 +1,6 @@
 //! Seeded bugs of restores, checks and pruning.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model in this crate's tests must find.
     pub enum RestoreBug {
         /// A restore succeeds although the log ends at a gap.
@@ -30,7 +30,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Differences between the reported ranges and a restore, which this crate's tests must find.
     pub enum RangeBug {
         /// A time between two snapshots of the same state is refused.
@@ -40,7 +40,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in the use of marks and checksums, which this crate's tests must find.
     pub enum MarkBug {
         /// A segment with the next index counts as the continuation of a state.
@@ -54,7 +54,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in the store for a new member, which this crate's tests must find.
     #[non_exhaustive]
     pub enum MemberStoreBug {
@@ -69,7 +69,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in the users of a restored state, which this crate's tests must find.
     pub enum UsersBug {
         /// The users of the restored point stay.

@@ -6,7 +6,7 @@ use crate::MemberStoreBug;
 use backup::{Error, Restored, Result};
 use model::{KeyRange, Revision};
 use mvcc::{Read, Store};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::ops::Bound;

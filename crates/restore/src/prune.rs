@@ -8,7 +8,7 @@ use crate::{Error, Request, RestoreBug, Result};
 use archive::{
     Catalog, Conflict, Extent, Object, PlanError, Reader, SegmentName, SnapshotName, Target, Timeline, Usage,
 };
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 
 /// Returns the objects that no state within the retention needs, with their sizes. Considers only one timeline: `only`,

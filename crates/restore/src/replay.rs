@@ -7,7 +7,7 @@ use apply::{Client, StateMachine};
 use archive::{Entry, KvHash, Object, Point, SnapshotName, Target, Timeline};
 use backup::{BboltReader, Restored, Steps};
 use model::{ClusterId, LogIndex, MemberId, Term};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::ops::Bound;

@@ -9,7 +9,7 @@ use archive::{
     Catalog, Conflict, Extent, PlanError, Point, Reader, Target, Timeline, TimelineObjects, Usage,
     format_time,
 };
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::fmt;
 
 /// The state to restore.

@@ -4,7 +4,7 @@ use crate::inventory::Inventory;
 use crate::select::{select, shortfall};
 use crate::{Context, Error, Replay, Request, RestoreBug, Result};
 use archive::{Catalog, KvHash, Object, Point, SegmentName, Target, Timeline, Usage};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// The extent of a check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

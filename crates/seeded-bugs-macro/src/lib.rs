@@ -1,4 +1,4 @@
-//! The attribute `seeded_bug`. The crate `seeded-bugs` exports and describes it.
+//! The attribute `seeded_bug`. The module `support::seeded_bugs` exports and describes it.
 
 use proc_macro2::{TokenStream, TokenTree};
 use quote::ToTokens;

@@ -1,6 +1,6 @@
 //! Seeded bugs of the start, of the comparison of histories, and of the changes of a data directory.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator must find when it runs with an operator.
     pub enum StartBug {
         /// An empty member takes its flags for the membership, and ignores the members that call it.
@@ -32,7 +32,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator must find when it runs with an operator.
     pub enum DataDirBug {
         /// The import takes the members from the database, where etcd 3.5 leaves outdated ones.
@@ -54,7 +54,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in the promotion of a standby that the simulator must find.
     pub enum PromotionBug {
         /// A standby is promoted although the voters have a quorum.
@@ -67,7 +67,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in the evidence on which a member stops or starts, which the simulator must find.
     pub enum AuthorityBug {
         /// A restore stops a cluster that has kept working.
@@ -87,7 +87,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs on a file system without links, which the simulator must find.
     pub enum LinkBug {
         /// The file that names the current store is renamed before its contents are durable.
@@ -95,7 +95,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that stop the wrong one of two histories, which the simulator must find.
     #[doc(hidden)]
     #[non_exhaustive]

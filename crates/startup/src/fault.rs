@@ -1,12 +1,12 @@
 //! The cause of a failed start or of a stop, which decides about a repair and about the advice.
 
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::error::Error;
 use std::fmt::Display;
 use std::io;
 use storage::ErrorKind;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that lose the cause of a failed start, which the simulator must find.
     #[non_exhaustive]
     pub enum CauseBug {

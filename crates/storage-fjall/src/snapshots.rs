@@ -6,7 +6,7 @@
 
 use fjall::{AbstractTree, Database, Keyspace, KvPair, Readable, UserValue};
 use parking_lot::{Mutex, RwLock};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::mem;
 use std::ops::Bound;
 use std::sync::{Arc, Weak};
@@ -15,7 +15,7 @@ use storage::ColumnFamily;
 /// A snapshot is detached when it has outlived a whole period of this many written bytes.
 const PERIOD_BYTES: usize = 1 << 20;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of snapshots must find.
     #[allow(unreachable_pub, dead_code)]
     pub enum SnapshotBug {
@@ -182,5 +182,5 @@ mod tests {
         assert_eq!(run(), Ok(()));
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, SnapshotBug, || run().is_err());
+    support::seeded_bugs::test_detection!(seeded_bugs_are_found, SnapshotBug, || run().is_err());
 }

@@ -1,4 +1,4 @@
-//! Small helpers that several crates need and the standard library lacks. Depends on nothing.
+//! Small helpers that several crates need and the standard library lacks.
 
 mod backoff;
 pub mod fs;
@@ -11,6 +11,7 @@ mod settings_error;
 mod unsafe_allow;
 pub mod varint;
 pub mod quoting;
+pub mod seeded_bugs;
 
 pub use backoff::Backoff;
 pub use random::{SplitMix64, mix};

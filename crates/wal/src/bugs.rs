@@ -1,6 +1,6 @@
 //! Seeded bugs of the log.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in reading what etcd wrote. The simulator must find them.
     pub enum WalBug {
         /// Records that etcd appended to a segment of ours count as a torn write.
@@ -10,7 +10,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the tests with copied directories must find.
     pub enum LeftoverBug {
         /// An incomplete segment is ignored although it has entries after the snapshot marker.
@@ -18,7 +18,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the test with older stores must find.
     pub enum RewindBug {
         /// An empty store is rebuilt from the log of a restored member, which lacks the restored data.
@@ -28,7 +28,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of retained segments must find.
     #[doc(hidden)]
     #[non_exhaustive]

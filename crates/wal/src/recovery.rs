@@ -25,7 +25,7 @@ use crate::replay::ReplayState;
 use crate::segment::{Index, SEGMENT_BYTES_MAX, Segment};
 use crate::{Entry, Error, LeftoverBug, Result, SnapshotMarker, WalBug, segment};
 use bytes::Bytes;
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::sync::{Arc, OnceLock};
 
 /// Unit of a torn write according to etcd.

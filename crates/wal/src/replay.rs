@@ -5,7 +5,7 @@ use crate::record::{EntryView, commit_index};
 use crate::segment::{Index, Segment};
 use crate::{Entry, SnapshotMarker, WalBug};
 use bytes::Bytes;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 
 /// The log as far as it has been read.

@@ -1,6 +1,6 @@
 //! Seeded bugs of this crate.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the test of the guarantees must find.
     pub enum WatchBug {
         /// Events are appended to a response that is queued before a progress response.

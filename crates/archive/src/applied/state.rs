@@ -2,7 +2,7 @@
 
 use crate::applied::clock::SteadyClock;
 use crate::bugs::UploadBug;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 use crate::applied::timing::Timing;
 use crate::{LogBuffer, Timeline};

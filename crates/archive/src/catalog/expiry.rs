@@ -2,7 +2,7 @@
 
 use crate::bugs::UploadBug;
 use crate::{Catalog, Object, SnapshotName, Timeline};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Evidence about a base snapshot beyond its name.

@@ -4,7 +4,7 @@ use crate::applied::clock::SKEW_MAX_MS;
 use crate::bugs::UploadBug;
 use crate::format::item::{Item, Kind, Listed, MembersName};
 use crate::{Conflict, Extent, RestorableRange, SegmentName, SnapshotName, Timeline, TimelineObjects, Usage};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! Unbroken ranges of a timeline, and the segments that wider ones have replaced. Both come from a listing.
 
 use crate::{Point, SegmentName, SnapshotName, Target, TimelineObjects};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Seeded bugs of ranges and pruning.
     pub enum PruneBug {
         /// A range continues across missing entries.

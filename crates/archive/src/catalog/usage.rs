@@ -8,7 +8,7 @@ use crate::bugs::HistoryBug;
 use crate::format::item::{Item, Kind, Untimed};
 use crate::{Point, Timeline, TimelineObjects};
 use lineage::{Lineage, Relation};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 
 /// The facts of a listing that a [`crate::Catalog`] lacks: the use of the timelines, and the spans without times.

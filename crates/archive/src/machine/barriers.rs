@@ -8,7 +8,7 @@ use crate::applied::timing::{Barrier, DELAY_MAX};
 use crate::bugs::HistoryBug;
 use crate::format::claim::{Claim, entries};
 use crate::format::item::Untimed;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Time between two read barriers.

@@ -10,7 +10,7 @@ use crate::bugs::{HistoryBug, UploadBug};
 use crate::catalog::inventory::{Contents, Inventory, LISTING_DELAY, Verdict};
 use crate::format::item::{Item, Kind};
 use crate::{Catalog, SegmentName, SnapshotEvidence, Timeline, expired_objects};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Time for which a replaced segment or claim stays, so that listings, restores and claims that have begun find it.

@@ -7,7 +7,7 @@ use super::operation::{Lane, Operation};
 use crate::bugs::HistoryBug;
 use crate::format::item::Kind;
 use crate::{Conflict, Extent, Timeline};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Time for which this member waits for a proof about a timeline that keeps a restore from returning its writes.

@@ -11,7 +11,7 @@ use crate::Point;
 use crate::applied::state::{Health, RestorablePoint};
 use crate::bugs::UploadBug;
 use crate::catalog::inventory::Contents;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Returns the newest restorable state that is proven to be one of this member.

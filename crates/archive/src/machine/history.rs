@@ -9,7 +9,7 @@ use crate::bugs::HistoryBug;
 use crate::catalog::inventory::Contents;
 use crate::{SegmentName, Timeline};
 use lineage::{Lineage, Relation};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

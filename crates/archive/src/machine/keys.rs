@@ -5,7 +5,7 @@ use super::operation::{Lane, Operation};
 use crate::bugs::HistoryBug;
 use crate::catalog::inventory::{Contents, Inventory};
 use crate::format::item::Item;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// Objects whose headers one operation reads.
 const BATCH: usize = 64;

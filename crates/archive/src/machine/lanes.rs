@@ -3,7 +3,7 @@
 use super::operation::{Action, Lane, Operation};
 use crate::bugs::UploadBug;
 use crate::{Notice, Options};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 use support::Backoff;
 

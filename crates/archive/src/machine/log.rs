@@ -15,7 +15,7 @@ use crate::format::claim::Claim;
 use crate::format::item::{Kind, Untimed};
 use crate::{Segment, SegmentName, Timeline};
 use bytes::Bytes;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::time::Duration;
 

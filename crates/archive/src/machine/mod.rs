@@ -37,7 +37,7 @@ use history::{Exit, History};
 use lanes::{Lanes, Running};
 use listing::Listings;
 use log::{Log, POSITION_VALID};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use snapshots::Snapshots;
 use std::sync::Arc;
 use std::time::Duration;

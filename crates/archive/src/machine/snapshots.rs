@@ -7,7 +7,7 @@ use super::operation::{Lane, Operation};
 use crate::bugs::UploadBug;
 use crate::format::item::Kind;
 use crate::{SnapshotName, Timeline};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Time after which an applied entry that is not in the buffer counts as part of an installed snapshot.

@@ -10,7 +10,7 @@ use super::operation::Lane;
 use crate::Role;
 use crate::bugs::UploadBug;
 use crate::format::item::{Kind, Listed};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Time beyond the interval for which the first candidate lets an entry wait.

@@ -58,7 +58,7 @@ fn the_rules_hold_with_any_faults() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-seeded_bugs::test_detection!(the_simulation_finds_seeded_bugs, UploadBug, || {
+support::seeded_bugs::test_detection!(the_simulation_finds_seeded_bugs, UploadBug, || {
     let bug = UploadBug::ALL
         .iter()
         .find(|bug| bug.is_on())
@@ -66,7 +66,7 @@ seeded_bugs::test_detection!(the_simulation_finds_seeded_bugs, UploadBug, || {
     is_found(bug.path(), first_seed(*bug))
 });
 
-seeded_bugs::test_detection!(the_operator_finds_seeded_bugs, HistoryBug, || {
+support::seeded_bugs::test_detection!(the_operator_finds_seeded_bugs, HistoryBug, || {
     let bug = HistoryBug::ALL
         .iter()
         .find(|bug| bug.is_on())
@@ -84,7 +84,7 @@ fn is_found(bug: &str, seed: u64) -> bool {
         println!("{bug}: replace seed {seed} in {} with {new:?}", file!());
     } else {
         let command =
-            "QUORATE_RENEW_SEEDS=1 cargo test -p archive --features seeded-bugs/on finds_seeded_bugs";
+            "QUORATE_RENEW_SEEDS=1 cargo test -p archive --features support/seeded-bugs finds_seeded_bugs";
         println!("{bug}: seed {seed} is stale. To search for a new one, run: {command}");
     }
     false

@@ -67,4 +67,4 @@ fn reported_ranges_are_exact_and_survive_pruning() {
     assert!(holds());
 }
 
-seeded_bugs::test_detection!(the_model_finds_seeded_bugs, PruneBug, || !holds());
+support::seeded_bugs::test_detection!(the_model_finds_seeded_bugs, PruneBug, || !holds());

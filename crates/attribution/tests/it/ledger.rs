@@ -222,7 +222,7 @@ fn answers_are_true_or_unknown() {
     run(support::seeds(0..200));
 }
 
-seeded_bugs::test_detection!(the_model_finds_seeded_bugs, LedgerBug, || {
+support::seeded_bugs::test_detection!(the_model_finds_seeded_bugs, LedgerBug, || {
     std::panic::catch_unwind(|| run(0..200)).is_err()
         || std::panic::catch_unwind(|| crate::origins::run(0..50)).is_err()
 });

@@ -94,7 +94,7 @@ fn a_few_samples_estimate_a_million_requests() {
     check_samples();
 }
 
-seeded_bugs::test_detection!(the_model_finds_seeded_bugs, LoadBug, || {
+support::seeded_bugs::test_detection!(the_model_finds_seeded_bugs, LoadBug, || {
     std::panic::catch_unwind(check_samples).is_err() || std::panic::catch_unwind(check_rankings).is_err()
 });
 

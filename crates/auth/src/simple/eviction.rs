@@ -4,7 +4,7 @@
 //! that have the most, starting with those that were only used right after their login.
 
 use super::{Table, Token, UNSET};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::Ordering;
 
@@ -14,7 +14,7 @@ pub(super) const IDLE_TOKENS_MAX: usize = 100_000;
 /// A use this long after the login shows that a client keeps its token. Less can be the delay between two members.
 const REUSE_AFTER_MS: u64 = 2_000;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of a flood of logins must find.
     #[doc(hidden)]
     #[non_exhaustive]

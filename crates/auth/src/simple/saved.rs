@@ -24,7 +24,7 @@ use model::{LogIndex, Request};
 use parking_lot::Mutex;
 use prost::Message;
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 use thiserror::Error;
 
@@ -35,7 +35,7 @@ const BYTES_PER_SECOND: u64 = 256 << 10;
 /// The field `pages` of [`FileMessage`].
 const PAGES_FIELD: u32 = 6;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of logins in a cluster must find.
     #[doc(hidden)]
     #[non_exhaustive]

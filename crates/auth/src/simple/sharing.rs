@@ -14,7 +14,7 @@ use crate::Tokens;
 use bytes::Bytes;
 use model::pb::quorate::tokens as pb;
 use model::{LogIndex, MemberId};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const REVOCATIONS_MAX: usize = 1024;
 /// After this many new tokens, any use of an older one is announced, well before the others would evict it.
 const INSERTIONS_PER_ANNOUNCEMENT: u64 = IDLE_TOKENS_MAX as u64 / 8;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of logins in a cluster must find.
     #[doc(hidden)]
     #[non_exhaustive]

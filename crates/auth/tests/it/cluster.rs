@@ -429,9 +429,9 @@ fn is_detected() -> bool {
     violation().is_some()
 }
 
-seeded_bugs::test_detection!(the_model_finds_bugs_in_sharing, SharingBug, is_detected);
-seeded_bugs::test_detection!(the_model_finds_bugs_in_saving, SavingBug, is_detected);
-seeded_bugs::test_detection!(the_model_finds_bugs_in_accounts, AccountBug, is_detected);
+support::seeded_bugs::test_detection!(the_model_finds_bugs_in_sharing, SharingBug, is_detected);
+support::seeded_bugs::test_detection!(the_model_finds_bugs_in_saving, SavingBug, is_detected);
+support::seeded_bugs::test_detection!(the_model_finds_bugs_in_accounts, AccountBug, is_detected);
 
 #[test]
 fn a_restarted_member_gets_many_tokens_in_pages() {

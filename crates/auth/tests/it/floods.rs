@@ -105,5 +105,5 @@ fn a_flood_of_logins_evicts_neither_another_user_nor_a_token_in_use() {
     assert_eq!(survivors(), [true; 3]);
 }
 
-seeded_bugs::test_detection!(the_model_finds_bugs_in_eviction, EvictionBug, || survivors()
+support::seeded_bugs::test_detection!(the_model_finds_bugs_in_eviction, EvictionBug, || survivors()
     != [true; 3]);

@@ -158,6 +158,6 @@ fn users_may_access_exactly_the_keys_of_their_roles() {
     compare_with_model();
 }
 
-seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, auth::GrantBug, || {
+support::seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, auth::GrantBug, || {
     std::panic::catch_unwind(compare_with_model).is_err()
 });

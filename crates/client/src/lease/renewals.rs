@@ -5,7 +5,7 @@
 
 use crate::bugs::RenewalBug;
 use crate::clock::Moment;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;

@@ -151,6 +151,6 @@ fn every_lease_is_renewed_and_none_is_overestimated() {
     }
 }
 
-seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, RenewalBug, || {
+support::seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, RenewalBug, || {
     (0..200).any(|seed| run(seed).is_err())
 });

@@ -3,7 +3,7 @@
 use crate::bugs::WatchBug;
 use crate::{Result, kv};
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 pub(super) struct Cursor {
     /// Starts at the first revision that has not been delivered.

@@ -4,7 +4,7 @@
 
 use crate::Error;
 use crate::bugs::WatchBug;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 pub(super) const TICK: Duration = Duration::from_millis(500);

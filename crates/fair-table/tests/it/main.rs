@@ -110,5 +110,5 @@ fn a_flood_pushes_out_only_its_own_entries() {
     assert_eq!(check(support::seeds(0..200)), Ok(()));
 }
 
-seeded_bugs::test_detection!(the_model_finds_seeded_bugs, FairnessBug, || check(0..200)
+support::seeded_bugs::test_detection!(the_model_finds_seeded_bugs, FairnessBug, || check(0..200)
     .is_err());

@@ -22,7 +22,7 @@ pub(crate) use stream::NO_WATCH;
 
 use bytes::Bytes;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use shared_watch::{SharedWatch, WatcherId, revision};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ use tonic::Status;
 /// Bytes of memory that a queued event takes in addition to its content.
 const EVENT_OVERHEAD: usize = 64;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the test with random clients must find.
     #[doc(hidden)]
     #[non_exhaustive]

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use model::pb::etcdserverpb::ResponseHeader;
 use model::pb::mvccpb::{Event, KeyValue};
 use prost::Message;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

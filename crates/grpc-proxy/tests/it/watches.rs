@@ -343,7 +343,7 @@ proptest! {
     }
 }
 
-seeded_bugs::test_detection!(
+support::seeded_bugs::test_detection!(
     random_clients_find_each_seeded_bug,
     grpc_proxy::watch_hub::ProxyBug,
     || {

@@ -270,6 +270,6 @@ fn exports_of_two_prefixes_stay_apart() {
     );
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, ImportBug, || !((0..SEEDS).all(holds)
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, ImportBug, || !((0..SEEDS).all(holds)
     && an_empty_file_adds_and_deletes_nothing()
     && exports_prune_only_a_named_prefix()));

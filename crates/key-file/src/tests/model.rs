@@ -76,4 +76,4 @@ fn keys_are_the_leaves_of_the_document() {
     assert_eq!((0..SEEDS).find(|seed| !holds(*seed)), None);
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, FileBug, || !(0..SEEDS).all(holds));
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, FileBug, || !(0..SEEDS).all(holds));

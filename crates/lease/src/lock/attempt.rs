@@ -13,9 +13,9 @@ use model::LeaseId;
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use model::pb::etcdserverpb::request_op::Request;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator must find.
     #[non_exhaustive]
     pub enum AttemptBug {

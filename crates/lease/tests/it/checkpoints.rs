@@ -292,5 +292,5 @@ fn a_leader_that_forgets_checkpoints_gives_the_full_ttl() {
     member.lessor.check_invariants(member.now);
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, CheckpointBug, || !idle_lease_ages()
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, CheckpointBug, || !idle_lease_ages()
     || (0..SEEDS).any(|seed| check_promises(seed).is_err()));

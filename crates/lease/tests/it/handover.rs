@@ -126,7 +126,7 @@ fn no_lease_ends_early() {
     assert_eq!((0..1000).try_for_each(run), Ok(()));
 }
 
-seeded_bugs::test_detection!(the_model_finds_seeded_bugs, HandoverBug, || (0..1000)
+support::seeded_bugs::test_detection!(the_model_finds_seeded_bugs, HandoverBug, || (0..1000)
     .try_for_each(run)
     .is_err());
 

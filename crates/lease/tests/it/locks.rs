@@ -222,7 +222,7 @@ fn one_caller_owns_the_lock_and_the_others_wait_in_order() {
     assert!(acquired > SEEDS as usize, "only {acquired} waiters got the lock");
 }
 
-seeded_bugs::test_detection!(the_model_finds_seeded_bugs, LockBug, || (0..SEEDS)
+support::seeded_bugs::test_detection!(the_model_finds_seeded_bugs, LockBug, || (0..SEEDS)
     .any(|seed| run(seed).is_err()));
 
 /// Fault: clients of Go's `concurrency` package and of the lock service use different keys.

@@ -8,7 +8,7 @@ use super::spans::{self, Span, SpanSet};
 use crate::{Error, HistoryGapBug, Result};
 use bytes::Bytes;
 use model::{KeyRange, Revision};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::cmp::Reverse;
 use storage::{Batch, ColumnFamily, Snapshot};
 

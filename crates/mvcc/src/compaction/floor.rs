@@ -14,7 +14,7 @@
 use crate::format::meta::{CompactionProgress, StoreMeta};
 use crate::{HistoryGapBug, Result};
 use model::Revision;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use storage::{Batch, ColumnFamily, Snapshot};
 
 const FLOOR_KEY: &[u8] = b"mvcc/floor";

@@ -18,7 +18,7 @@ use super::retained::Retained;
 use crate::format::meta::{COMPACTION_PROGRESS_KEY, CompactionProgress};
 use crate::{MvccBug, Result, Store};
 use model::RevisionKey;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use storage::{Backend, ColumnFamily, KeyFilter};

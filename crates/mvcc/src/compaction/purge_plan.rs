@@ -4,7 +4,7 @@ use super::retained::Retained;
 use crate::MvccBug;
 use bytes::Bytes;
 use model::RevisionKey;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ops::RangeInclusive;
 use storage::Extent;
 

@@ -9,7 +9,7 @@ use crate::format::meta::CompactionProgress;
 use crate::format::{ALL_ROWS, LogRow, Row, log_revision};
 use crate::{MvccBug, Result, Sizes};
 use model::{EventKind, Revision, RevisionKey};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ops::Bound;
 use storage::rows::RowVisitor;
 use storage::{ColumnFamily, Snapshot};

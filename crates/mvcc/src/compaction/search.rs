@@ -15,7 +15,7 @@ use crate::history::chains::KeyHistory;
 use crate::{HistoryGapBug, Result, View};
 use bytes::Bytes;
 use model::{KeyRange, Revision, RevisionKey};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Bound;

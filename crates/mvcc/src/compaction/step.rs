@@ -20,7 +20,7 @@ use crate::maintenance::hash;
 use crate::{HashKv, MvccBug, Result, Sizes, Store, UsageChanges, View};
 use bytes::Bytes;
 use model::{EventKind, Revision, RevisionKey};
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -14,7 +14,7 @@ use crate::read::version::Order;
 use crate::{DeletedKeysBug, Error, Result};
 use bytes::Bytes;
 use model::RevisionKey;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, ControlFlow};
 use storage::Batch;

@@ -18,7 +18,7 @@ use crate::read::version::{LOG_LOOKUPS_MAX, missing_in_log};
 use crate::{Error, MvccBug, Result};
 use bytes::Bytes;
 use model::{Revision, RevisionKey};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ops::Bound;
 use storage::{ColumnFamily, Cursor, Snapshot};
 

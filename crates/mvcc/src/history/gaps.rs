@@ -10,7 +10,7 @@
 
 use crate::{Error, HistoryGapBug, Result};
 use model::Revision;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use storage::{Batch, ColumnFamily, Snapshot};
 

@@ -2,7 +2,7 @@
 
 use crate::SpillBug;
 use model::KeyRange;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// The lowest and the highest of some keys.
 #[derive(Default)]

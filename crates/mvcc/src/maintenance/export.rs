@@ -6,7 +6,7 @@ use crate::format::meta::CompactionProgress;
 use crate::format::{ALL_ROWS, LogRow, log_revision};
 use crate::{Error, MvccBug, Result, View};
 use model::{EventKind, Revision, RevisionKey};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use storage::ColumnFamily;
 
 impl View {

@@ -6,7 +6,7 @@
 use super::reader::Reader;
 use super::version::{Bounds, Order};
 use crate::DeletedKeysBug;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 impl<'a> Reader<'a> {

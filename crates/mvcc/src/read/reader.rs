@@ -16,7 +16,7 @@ use crate::write::prefetched::PrefetchedRows;
 use crate::{DeletedKeysBug, Kv, Result};
 use bytes::Bytes;
 use model::{KeyRange, Rejection, Revision, RevisionKey};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ops::{Bound, ControlFlow};
 use storage::{ColumnFamily, Cursor, Snapshot};
 

@@ -15,7 +15,7 @@ use crate::{MvccBug, Result, Store};
 use bytes::Bytes;
 use model::RevisionKey;
 use parking_lot::RwLock;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ops::Bound;
 use storage::{Batch, ColumnFamily, Snapshot};
 

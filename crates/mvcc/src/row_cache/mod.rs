@@ -26,7 +26,7 @@ use crate::format::{Row, current_row};
 use crate::{MvccBug, Options, Result};
 use bytes::Bytes;
 use parking_lot::RwLock;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use snapshot::CachedSnapshot;
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -14,7 +14,7 @@ use crate::history::gaps::{Gaps, Past, marker};
 use crate::{Error, HistoryGapBug, Options, Result, Sizes};
 use bytes::Bytes;
 use model::{EventKind, Revision, RevisionKey};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher};
 use std::mem;
@@ -30,7 +30,7 @@ const ROW_OVERHEAD_BYTES: usize = 200;
 const SOURCE_BYTES_PER_FILTER_BYTE: u64 = 128;
 const FILTER_BYTES_MAX: u64 = 32 << 20;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs of a bulk load, which the comparison with the model must find.
     #[doc(hidden)]
     #[non_exhaustive]

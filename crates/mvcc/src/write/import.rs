@@ -7,7 +7,7 @@ use crate::format::EncodedChange;
 use crate::{Error, HistoryGapBug, Result, Writer};
 use bytes::Bytes;
 use model::{EventKind, Revision, RevisionKey};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 impl Writer {
     /// Adds one version from another store. `kv` is its encoded `mvccpb.KeyValue`, of which a delete needs only the

@@ -6,7 +6,7 @@ use crate::format::meta::StoreMeta;
 use crate::format::{PreviousVersion, ReplacedRow, Row};
 use crate::{Error, ImportBug, Result};
 use model::{EventKind, Revision, RevisionKey};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// Validates the versions of an import.
 #[derive(Default)]

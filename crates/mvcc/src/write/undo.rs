@@ -17,7 +17,7 @@ use crate::row_cache::SeparatedKeys;
 use crate::{Error, Options, Result};
 use bytes::Bytes;
 use prost::encoding::encode_varint;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ops::Bound;
 use storage::{Backend, Batch, ColumnFamily, Op, Snapshot};
 
@@ -30,7 +30,7 @@ const PASSED_ROWS_PER_KEY: usize = 4;
 /// Keys that are looked up together. The engine holds a block in memory for each.
 const LOOKUPS_MAX: usize = if cfg!(debug_assertions) { 3 } else { 128 };
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs of large requests, which the model of the store must find.
     #[doc(hidden)]
     #[non_exhaustive]

@@ -21,7 +21,7 @@ use crate::store::{Shared, WriterState};
 use crate::{DeletedKeysBug, Error, HistoryGapBug, MvccBug, Result, Sizes, Tx, UsageChanges, View};
 use bytes::Bytes;
 use model::{EventKind, KeyRange, Rejection, Revision, RevisionKey};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

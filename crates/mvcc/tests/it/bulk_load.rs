@@ -21,7 +21,7 @@ fn a_loaded_history_equals_the_original() {
     (0..2).for_each(play::<RocksDb>);
 }
 
-seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, BulkLoadBug, || {
+support::seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, BulkLoadBug, || {
     (0..20).any(|seed| std::panic::catch_unwind(|| play::<MemoryBackend>(seed)).is_err())
 });
 

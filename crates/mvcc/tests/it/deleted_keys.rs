@@ -30,7 +30,7 @@ fn requests_read_few_rows_however_many_keys_were_deleted() {
     }
 }
 
-seeded_bugs::test_detection!(each_seeded_bug_is_found, DeletedKeysBug, || {
+support::seeded_bugs::test_detection!(each_seeded_bug_is_found, DeletedKeysBug, || {
     !std::panic::catch_unwind(|| most_rows(1)).is_ok_and(|rows| rows <= ROWS_MAX)
         || chunks_of_new_keys() > CHUNKS_MAX
         || chunks_of_sorted_batches() > BATCH_CHUNKS_MAX

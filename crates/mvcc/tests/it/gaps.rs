@@ -22,7 +22,7 @@ fn a_client_continues_only_if_it_has_missed_nothing() {
     assert!(continued > 5 * SEEDS, "{continued}");
 }
 
-seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, HistoryGapBug, || {
+support::seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, HistoryGapBug, || {
     (0..SEEDS).any(|seed| std::panic::catch_unwind(|| play(seed)).is_err())
 });
 

@@ -102,7 +102,7 @@ fn a_copy_reports_no_hash_that_contradicts_its_source() {
     assert_eq!((0..100).find(|seed| copy_seems_corrupt(*seed)), None);
 }
 
-seeded_bugs::test_detection!(the_comparison_finds_each_seeded_bug, ImportBug, || (0..100)
+support::seeded_bugs::test_detection!(the_comparison_finds_each_seeded_bug, ImportBug, || (0..100)
     .any(copy_seems_corrupt));
 
 #[test]

@@ -60,7 +60,7 @@ fn the_store_on_rocksdb_behaves_like_the_model() {
     play::<RocksDb>(support::repetitions(24, 100), 400);
 }
 
-seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, MvccBug, || {
+support::seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, MvccBug, || {
     (0x5eed_0000..0x5eed_0000 + MEMORY_SEEDS)
         .any(|seed| std::panic::catch_unwind(|| Run::<MemoryBackend>::new(seed).steps(200)).is_err())
 });

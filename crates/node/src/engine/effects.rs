@@ -14,7 +14,7 @@ use membership::Cluster;
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, MemberId, Rejection, Request};
 use mvcc::{LargeRevision, Read, RevisionChanges};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -25,7 +25,7 @@ const FLUSH_BYTES: u64 = 64 << 20;
 /// Applied bytes after which the flush job looks whether the engine has flushed by itself.
 const FLUSH_CHECK_BYTES: u64 = 1 << 20;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator must find.
     pub enum FullStoreBug {
         /// A write that has filled the store is reported as rejected, as in etcd.

@@ -16,7 +16,7 @@ use model::{Command, LogIndex, MemberId, Rejection, Request, Response, Term};
 use raft_engine::{
     AppliedPosition, CommittedEntry, ConfChangeResult, Configuration, EntryRange, MachineError, StateMachine,
 };
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;

@@ -9,7 +9,7 @@
 use super::Handle;
 use crate::state::core::Core;
 use raft_engine::DelayBug;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 impl Core {
     #[seeded_bug(DelayBug::LeaderStaysBehind, return false)]

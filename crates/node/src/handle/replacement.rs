@@ -12,7 +12,7 @@ use membership::{
 use model::{MemberEvent, MemberId, Rejection};
 use parking_lot::Mutex;
 use raft_engine::{PeerStatus, Replication};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,7 +7,7 @@ use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::CompactionRequest;
 use model::{MemberEvent, Request, Revision};
 use mvcc::{Read, View};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

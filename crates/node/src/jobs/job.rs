@@ -12,7 +12,7 @@ pub(crate) const NEVER: Duration = Duration::MAX;
 /// Delay of a turn for work that is not urgent.
 pub(crate) const SOON: Duration = Duration::from_millis(250);
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Lost wake-ups that the simulator must find.
     #[non_exhaustive]
     pub enum WakeupBug {

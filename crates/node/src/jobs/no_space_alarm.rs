@@ -10,7 +10,7 @@ use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::pb::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
 use model::{MemberId, Request};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::time::Duration;
 

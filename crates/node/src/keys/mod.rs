@@ -12,7 +12,7 @@ use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, Rejection, Request, Response, Revision};
 use mvcc::{EncodedRange, MeteredView, Read, View};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -24,7 +24,7 @@ const SHORT_KEYS_MAX: u64 = 1000;
 /// Maximum number of short ranges of several keys in a transaction that runs on the thread of its caller.
 const SHORT_SCANS_MAX: usize = 4;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that reject current credentials as old, which the simulator must find.
     #[doc(hidden)]
     #[non_exhaustive]

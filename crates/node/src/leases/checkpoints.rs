@@ -3,7 +3,7 @@
 use super::LeaseState;
 use crate::state::core::Core;
 use model::Request;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::sleep;
@@ -13,7 +13,7 @@ const LEASES_MAX: usize = 1000;
 /// The first pause of a leader is this fraction of the interval, so that time also counts if leaders change often.
 const FIRST_PAUSE_DIVISOR: u32 = 8;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator must find.
     pub enum LongLeaseBug {
         /// The leader proposes no checkpoints.

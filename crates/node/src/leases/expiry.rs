@@ -6,7 +6,7 @@ use crate::jobs::job::{Job, NEVER};
 use crate::state::core::Core;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Request};
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

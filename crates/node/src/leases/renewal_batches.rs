@@ -7,7 +7,7 @@
 
 use model::LeaseId;
 use parking_lot::Mutex;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 const LEASES_MAX: usize = 1000;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of batched renewals must find.
     #[allow(unreachable_pub, dead_code)]
     pub enum RenewalBug {
@@ -219,7 +219,7 @@ mod tests {
         }
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, RenewalBug, || {
+    support::seeded_bugs::test_detection!(seeded_bugs_are_found, RenewalBug, || {
         [Pace::Every, Pace::AfterAnswer]
             .iter()
             .all(|pace| run(0, pace(INTERVAL)).is_none())

@@ -10,7 +10,7 @@ use lease::{Lessor, Renewal, raise_ttl, ttl_min};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LeaseId, Rejection, Request, Response};
 use raft_engine::RoundTripBug;
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::time::Duration;
 
 /// Interval between two looks whether a revocation has been applied.

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs of an orderly stop that the simulator must find.
     #[doc(hidden)]
     #[non_exhaustive]

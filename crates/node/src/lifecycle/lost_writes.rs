@@ -14,7 +14,7 @@ use crate::{Environment, Options};
 use membership::{Change, Member, Raise, next_revision};
 use model::{MemberId, Revision};
 use raft_engine::ConfChange;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use startup::Fault;
 use startup::data_dir::{AcceptedLoss, awaits_raise};
 use std::path::Path;
@@ -26,7 +26,7 @@ use wal::{Recovered, Wal};
 /// Interval between two messages about a loss that the operator has not accepted.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(10);
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs after which a revision has two meanings, which the simulator must find.
     pub enum RecoveryBug {
         /// A restored cluster continues at the revision of its data.

@@ -204,7 +204,7 @@ impl RaftLog {
     }
 
     /// Rewrites the log so that this member is the only voter.
-    #[seeded_bugs::seeded_bug(RecoveryBug::ForceKeepsRevision, options.keeps_revision => true)]
+    #[support::seeded_bugs::seeded_bug(RecoveryBug::ForceKeepsRevision, options.keeps_revision => true)]
     fn force_new_cluster(
         mut self,
         options: &Options,

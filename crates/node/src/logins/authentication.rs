@@ -8,7 +8,7 @@ use auth::{AuthSnapshot, Credentials, Identity, Principal, password};
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::tokens::{TokensRequest, TokensResponse};
 use model::{Rejection, Request, Response};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -13,7 +13,7 @@ mod tests;
 use super::password_queue::{PasswordQueue, Permit};
 use auth::{Fingerprint, Tokens};
 use parking_lot::Mutex;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,7 +28,7 @@ const FAILURES_MAX: usize = 4096;
 /// Slows down a client that repeats a wrong password without a pause, as bcrypt would.
 const FAILURE_DELAY: Duration = Duration::from_millis(70);
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of logins must find.
     #[allow(unreachable_pub, dead_code)]
     pub enum LoginBug {

@@ -6,10 +6,10 @@ use crate::engine::state_machine::encode_change;
 use crate::state::core::Core;
 use membership::{Change, Cluster, Member};
 use model::MemberId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator must find.
     pub enum PendingVoterBug {
         /// A new voter counts at once, even if the quorum depends on it.

@@ -10,7 +10,7 @@ use crate::{Caller, GuestBug, Result};
 use model::pb::etcdserverpb::AlarmRequest;
 use model::pb::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use model::{Command, Rejection, Request, Response};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// The right to propose for the cluster. Its proposals have root permissions, and skip the checks of client requests.
 #[derive(Clone, Copy)]

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{Command, MemberId, Rejection, Request, Response};
 use raft_engine::ReadError;
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::time::Duration;
 use tokio::sync::oneshot;
 

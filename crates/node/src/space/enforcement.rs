@@ -9,7 +9,7 @@ use crate::state::fitness::Problem;
 use crate::state::shared::Shared;
 use auth::Principal;
 use model::Request;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 
 impl Shared {

@@ -17,7 +17,7 @@ use crate::state::shared::Shared;
 use model::{EventKind, MemberId, Revision};
 use mvcc::{Read, Sizes, View};
 use parking_lot::Mutex;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -131,7 +131,7 @@ pub(crate) struct Space {
     pub(crate) agreed: u64,
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of a disk must find.
     pub enum DiskBug {
         /// History is discarded although it takes almost no space.
@@ -479,7 +479,7 @@ mod tests {
         assert!(compressed_live_keys_lend_no_space());
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, DiskBug, || {
+    support::seeded_bugs::test_detection!(seeded_bugs_are_found, DiskBug, || {
         !(disks_lose_history_only_for_real_space()
             && compressed_live_keys_lend_no_space()
             && tombstones_have_room()

@@ -15,7 +15,7 @@ pub(crate) fn available_below(quota: u64) -> u64 {
     quota - quota / 10
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in quotas and in the recovery of a full store, which the model in `quotas/simulation.rs` must find.
     pub enum SpaceBug {
         /// The history of a quota has no limit.
@@ -43,7 +43,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in the compactions that members start by themselves, which the simulator must find.
     #[non_exhaustive]
     pub enum CompactionBug {

@@ -8,7 +8,7 @@ use crate::error::fault;
 use crate::jobs::job::SOON;
 use crate::state::shared::Shared;
 use mvcc::Progress;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::atomic::Ordering;
 
 /// Most steps of the usual size that are taken without a pause.

@@ -9,7 +9,7 @@ use super::{SpaceBug, available_below};
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::{Request, Revision};
 use mvcc::{Read, Store};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The key by which API servers agree on the one that compacts. A proxy may put a namespace in front of it.

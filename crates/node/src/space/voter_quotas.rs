@@ -2,7 +2,7 @@
 
 use super::CompactionBug;
 use model::MemberId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -10,7 +10,7 @@
 use super::shared::Shared;
 use crate::SiteBug;
 use model::Rejection;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// The name that a replica reports among its capabilities.
 pub(crate) const REPLICA: &str = "replica";

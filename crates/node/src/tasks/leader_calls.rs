@@ -7,7 +7,7 @@
 
 use crate::state::inner::NodeInner;
 use model::MemberId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -19,7 +19,7 @@ const HEARTBEAT_POLL: Duration = Duration::from_millis(150);
 /// Pause after a handover, in election timeouts. One that fails holds writes back for an election timeout.
 const HANDOVER_PAUSE: u32 = 10;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs with connections in one direction that the simulator must find.
     #[doc(hidden)]
     #[non_exhaustive]

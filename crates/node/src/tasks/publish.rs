@@ -11,7 +11,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between two looks at the log.
 const LOG_INTERVAL: Duration = Duration::from_millis(5);
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator must find.
     #[non_exhaustive]
     pub enum ReadyBug {
@@ -20,7 +20,7 @@ seeded_bugs::declare! {
     }
 }
 
-#[seeded_bugs::seeded_bug(ReadyBug::AheadOfLog, node.store.held.written(applied) => applied)]
+#[support::seeded_bugs::seeded_bug(ReadyBug::AheadOfLog, node.store.held.written(applied) => applied)]
 pub(crate) async fn run(node: Arc<NodeInner>) {
     while !node.is_stopping() {
         match node.publish_attributes().await {

@@ -1,6 +1,6 @@
 //! Seeded bugs in the rules for peers.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that `model.rs` must find.
     pub enum ProofBug {
         /// A removed member keeps its access.

@@ -704,6 +704,6 @@ fn neither_do_random_steps() {
     }
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, ProofBug, || check_replacement()
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, ProofBug, || check_replacement()
     .and_then(|()| check_procedures())
     .is_err());

@@ -5,7 +5,7 @@
 
 use super::bugs::ProofBug;
 use membership::Cluster;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Time after its last request for which a process stays a successor. It asks about once a second.

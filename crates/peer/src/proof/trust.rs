@@ -4,7 +4,7 @@ use super::bugs::ProofBug;
 use super::keys::{PublicKey, SecretKey, Signature, Statement};
 use membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};

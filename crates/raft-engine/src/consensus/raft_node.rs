@@ -2,7 +2,7 @@
 
 use raft::eraftpb::{self, ConfChangeV2, ConfState, Message, MessageType};
 use raft::{Config, INVALID_ID, Progress, ProgressState, RaftState, RawNode, SnapshotStatus, StateRole};
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use wal::Entry;
 
 use super::event::HardState;

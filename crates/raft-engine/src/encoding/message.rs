@@ -60,7 +60,7 @@ impl PeerMessage {
 
     /// Returns whether an encoded message should overtake the entries that wait for a full link. Such messages are small,
     /// and none depends on the arrival of earlier entries.
-    #[seeded_bugs::seeded_bug(crate::DelayBug::NothingOvertakes, return false)]
+    #[support::seeded_bugs::seeded_bug(crate::DelayBug::NothingOvertakes, return false)]
     pub fn is_urgent(encoded: &[u8]) -> bool {
         use MessageType::*;
         // The type is field 1.

@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use wal::{Entry, Record, SnapshotMarker, Wal};
 
 use super::directory;

@@ -260,7 +260,7 @@ impl RaftLoop {
         }
     }
 
-    #[seeded_bugs::seeded_bug(crate::BacklogBug::DiskNotFreed, self.log.retains_too_much() => false)]
+    #[support::seeded_bugs::seeded_bug(crate::BacklogBug::DiskNotFreed, self.log.retains_too_much() => false)]
     fn follow_retention(&mut self) {
         self.core.set_retained_after(self.log.retained_after());
         // The jobs would pile up behind a stalled disk.

@@ -155,4 +155,4 @@ fn revisions_never_repeat() {
     assert_eq!(first_failure(), None);
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, RevisionBug, || first_failure().is_some());
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, RevisionBug, || first_failure().is_some());

@@ -270,5 +270,5 @@ fn runs_restore_the_prefix_and_nothing_else() {
     (0..SEEDS).try_for_each(check).unwrap();
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, PrefixBug, || (0..SEEDS)
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, PrefixBug, || (0..SEEDS)
     .any(|seed| check(seed).is_err()));

@@ -193,5 +193,5 @@ fn keys_survive_the_temporary_file() {
     }
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, PlanBug, || (0..SEEDS)
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, PlanBug, || (0..SEEDS)
     .any(|seed| check(seed).is_err()));

@@ -504,7 +504,7 @@ fn the_rows_after_a_change_are_not_read() {
     assert!(last > first && revisions.iter().eq(found.revisions));
 }
 
-seeded_bugs::test_detection!(bugs_of_the_undo_are_found, UndoBug, || (0..SEEDS)
+support::seeded_bugs::test_detection!(bugs_of_the_undo_are_found, UndoBug, || (0..SEEDS)
     .any(|seed| check(seed).is_err()));
-seeded_bugs::test_detection!(bugs_of_the_record_are_found, ChangeBug, || (0..SEEDS)
+support::seeded_bugs::test_detection!(bugs_of_the_record_are_found, ChangeBug, || (0..SEEDS)
     .any(|seed| check(seed).is_err()));

@@ -298,5 +298,5 @@ fn restores_return_the_requested_state_or_fail() {
     support::seeds(0..SEEDS).try_for_each(check).unwrap();
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, RestoreBug, || (0..SEEDS)
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, RestoreBug, || (0..SEEDS)
     .any(|seed| check(seed).is_err()));

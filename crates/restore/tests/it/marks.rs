@@ -139,7 +139,7 @@ fn a_restore_returns_one_history_in_use_or_fails() {
     support::seeds(0..SEEDS).try_for_each(check).unwrap();
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, MarkBug, || (0..SEEDS)
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, MarkBug, || (0..SEEDS)
     .any(|seed| check(seed).is_err()));
 
 /// Fault: a member that begins a timeline for lack of a proof ends a dispute that no operator has decided.

@@ -144,5 +144,5 @@ fn the_store_equals_that_of_a_snapshot_file_and_lacks_compacted_history() {
     support::seeds(0..SEEDS).try_for_each(check).unwrap();
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, MemberStoreBug, || (0..SEEDS)
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, MemberStoreBug, || (0..SEEDS)
     .any(|seed| check(seed).is_err()));

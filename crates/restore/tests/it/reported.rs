@@ -104,5 +104,5 @@ fn exactly_the_reported_ranges_can_be_restored() {
     support::seeds(0..SEEDS / 3).try_for_each(check).unwrap();
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, RangeBug, || (0..SEEDS)
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, RangeBug, || (0..SEEDS)
     .any(|seed| check(seed).is_err()));

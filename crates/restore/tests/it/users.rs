@@ -111,5 +111,5 @@ fn a_restore_has_the_newest_users_or_is_refused() {
     support::seeds(0..SEEDS).try_for_each(check).unwrap();
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, UsersBug, || (0..SEEDS)
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, UsersBug, || (0..SEEDS)
     .any(|seed| check(seed).is_err()));

@@ -4,12 +4,12 @@
 
 use crate::files::{Disk, Result};
 use crate::history::{load, store};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use support::member_dir;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator's runs with cut logs must find.
     pub enum ConsentBug {
         /// The operator's consent to one loss also covers a later one.

@@ -19,7 +19,7 @@ use crate::history::unnamed;
 use membership::{Change, Cluster, Member, Version};
 use model::{LogIndex, MemberId, Request};
 use raft_engine::Configuration;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
 use wal::Entry;

@@ -16,7 +16,7 @@ use backup::{BboltReader, Restored, SnapFile, snap_file_name};
 use membership::{Cluster, Version};
 use model::{ClusterId, LogIndex, Term};
 use raft_engine::Configuration;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

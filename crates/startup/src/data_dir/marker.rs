@@ -10,13 +10,13 @@
 use crate::data_dir::{Identity, placeholder};
 use crate::files::disk::read_existing;
 use crate::files::{Disk, Layout, Result};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 const FILE: &str = "README";
 const TEXT: &str = "This data directory belongs to Quorate. The directory around this file keeps etcd from starting on it.\n\
                     Do not remove it. To go back to etcd, run quorateutl revert.\n";
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator's operator must find.
     pub enum MarkerBug {
         /// The placeholder stays, so a backup job can copy it.

@@ -11,7 +11,7 @@ use crate::files::Result;
 use crate::files::error::At;
 use model::{EventKind, RevisionKey};
 use mvcc::Read;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::cmp::Ordering;
 use wal::Recovered;
 

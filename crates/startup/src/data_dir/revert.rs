@@ -19,7 +19,7 @@ use backup::{BboltReader, Steps};
 use membership::{Member, Version};
 use model::{LogIndex, Request, Revision};
 use raft_engine::consensus::HardState;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::io;
 use std::path::{Path, PathBuf};
 use support::member_dir;

@@ -15,7 +15,7 @@ use crate::files::disk::{open_existing, unfinished_name};
 use crate::files::error::{At, fail};
 use crate::files::{Disk, Layout, Result};
 use backup::BboltReader;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use support::member_dir;
 use wal::Wal;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs in a restore on start, which the simulator must find.
     pub enum StagingBug {
         /// The digest is written before the log is durable.

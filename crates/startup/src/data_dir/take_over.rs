@@ -11,7 +11,7 @@ use crate::files::disk::unfinished_name;
 use crate::files::error::{At, fail};
 use crate::files::{Disk, Layout, Result};
 use model::MemberId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::fs::File;
 use support::member_dir;
 use tracing::info;

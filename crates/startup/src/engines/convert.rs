@@ -13,7 +13,7 @@ use crate::data_dir::{DataDir, Disk, Result, StoreOpener};
 use crate::files::error::{At, fail};
 use crate::files::layout::Layout;
 use backup::Steps;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::path::{Path, PathBuf};
 use storage::{ColumnFamily, rows};
 use support::member_dir;

@@ -14,7 +14,7 @@ pub use transfer::{export, import, name_of};
 
 use storage::{Backend, Batch, ColumnFamily, Error, Result};
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator must find when it runs with an operator.
     pub enum EngineBug {
         /// A converted store replaces the old one before its rows are durable.

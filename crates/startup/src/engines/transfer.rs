@@ -2,7 +2,7 @@
 
 use super::{EngineBug, Loader};
 use crate::data_dir::StoreOpener;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::path::Path;
 use std::{fs, io};
 use storage::{Backend, ColumnFamily, Error, Pace, Result, rows};

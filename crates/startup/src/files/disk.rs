@@ -4,7 +4,7 @@ use crate::bugs::{DataDirBug, LinkBug};
 use crate::files::error::At;
 use crate::files::{Error, Result};
 use rustix::fs::{FlockOperation, flock};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};

@@ -1,7 +1,7 @@
 //! Single-decree Paxos without messages of its own: each member reacts to the records of its partners.
 
 use crate::founding::{Ballot, FoundingBug, FoundingId, Proposal, Record, Stage};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 
 /// The members that take part in the agreement, as one of them sees them.

@@ -1,6 +1,6 @@
 //! Seeded bugs of the founding.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator must find when it runs with an operator.
     pub enum FoundingBug {
         /// Calls from another founding are accepted.

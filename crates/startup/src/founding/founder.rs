@@ -2,7 +2,7 @@
 
 use crate::founding::agreement::Agreement;
 use crate::founding::{FoundingBug, FoundingId, Record, Relation, Stage, Status};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The durable state of one member.
 
 use crate::founding::FoundingBug;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;

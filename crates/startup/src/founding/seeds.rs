@@ -5,9 +5,9 @@
 
 use crate::founding::Record;
 use membership::{Cluster, InitialCluster, member_id};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the test of wrong URLs must find.
     pub enum SeedBug {
         /// Any cluster that responds is joined.

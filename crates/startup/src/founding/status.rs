@@ -1,7 +1,7 @@
 //! The message between members, and the decision whether two of them have the same history.
 
 use crate::founding::{FoundingBug, Record, Stage, Start};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

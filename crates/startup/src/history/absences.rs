@@ -16,7 +16,7 @@
 
 use crate::AuthorityBug;
 use membership::Member;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

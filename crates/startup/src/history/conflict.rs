@@ -15,7 +15,7 @@ use super::promotion;
 use crate::founding::{Stage, is_outvoted};
 use crate::{AuthorityBug, StartBug, YieldBug};
 use membership::Member;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// The reason why a member must stop. Each has the peer URLs of the other side.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -6,7 +6,7 @@ use super::promotion;
 use super::witness::{RoundTrip, examine};
 use crate::startup_state::CALLERS_MAX;
 use crate::{AuthorityBug, StartBug};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ use crate::{Caller, StartBug};
 use lineage::Lineage;
 use membership::Member;
 use model::MemberId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

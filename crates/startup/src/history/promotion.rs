@@ -11,7 +11,7 @@ use crate::files::{self, Disk, Layout};
 use crate::founding::{FoundingId, Record, Stage};
 use lineage::{Lineage, Relation};
 use model::{MemberId, Revision};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -6,7 +6,7 @@ use crate::AuthorityBug;
 use crate::founding::Stage;
 use membership::Member;
 use model::MemberId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Time for which a read barrier counts as proof of a quorum.

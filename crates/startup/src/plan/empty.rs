@@ -5,7 +5,7 @@ use super::{Empty, Facts, HELD_BACK, Step, found, join, replica};
 use crate::Refusal;
 use crate::founding::{LISTEN_TIME, Stage};
 use crate::{Answer, Initial, Restored, Settings, StartBug};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Time in which it is normal that members which start together see each other starting.

@@ -12,7 +12,7 @@ use crate::startup_state::CALLERS_MAX;
 use crate::{Answer, AuthorityBug, Caller, Initial, Restored, Settings};
 use membership::Member;
 use model::MemberId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

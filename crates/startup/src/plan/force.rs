@@ -9,12 +9,12 @@ use crate::files::error::REJOIN;
 use crate::history::{Profile, overlap, refuses_force};
 use crate::{Refusal, Settings};
 use membership::Member;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// The way to force a member whose flag is spent.
 pub(crate) const FORCE_AGAIN: &str = "to force it again, stop it and run `quorateutl member force`";
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator's operator must find.
     pub enum ForceFlagBug {
         /// A flag that has stayed in the settings forces the member at every start.

@@ -10,7 +10,7 @@ use crate::history::overlap;
 use crate::{Answer, Initial, Restored, Settings, StartBug};
 use membership::{Cluster, Member, member_id};
 use model::ClusterId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Time after which members that have restored different states give up. One that has agreed already can serve another

@@ -4,10 +4,10 @@
 use super::Facts;
 use crate::Settings;
 use membership::Member;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of a replacement must find.
     pub enum HintBug {
         /// The default name and token count as those of another cluster.

@@ -9,7 +9,7 @@ use crate::history::{Origin, Profile, overlap, token_digest};
 use crate::{Initial, Settings, StartBug};
 use membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 
 /// A member that has responded.

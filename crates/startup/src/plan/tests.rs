@@ -401,7 +401,7 @@ fn a_member_that_has_lost_its_flags_founds_no_cluster_after_its_removal() {
     );
 }
 
-seeded_bugs::test_detection!(
+support::seeded_bugs::test_detection!(
     the_model_finds_seeded_bugs,
     HintBug,
     default_flags_found_a_cluster

@@ -1,6 +1,6 @@
 //! Seeded bugs of a repair.
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator must find when it runs with an operator.
     pub enum RepairBug {
         /// A fetched store is installed without a verification.
@@ -22,7 +22,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator's runs with copied files must find.
     pub enum ShortLogBug {
         /// A log that begins again after its own store counts as complete.

@@ -2,7 +2,7 @@
 
 use crate::repair::RepairBug;
 use raft_engine::consensus::HardState;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use wal::Recovered;
 

@@ -6,7 +6,7 @@ use crate::repair::error::At;
 use crate::repair::{Damage, Error, MemberFiles, Part, Result};
 use apply::ConsistentIndex;
 use raft_engine::consensus::HardState;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::path::Path;
 use storage::{Pace, Verified};
 use support::member_dir;

@@ -4,7 +4,7 @@ use crate::files::disk::Step;
 use crate::files::{Disk, Layout, json};
 use crate::repair::error::At;
 use crate::repair::{Record, RepairBug, Result};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};

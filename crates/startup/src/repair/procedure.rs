@@ -8,7 +8,7 @@ use crate::repair::record::repair_of;
 use crate::repair::{Damage, Error, MemberFiles, Part, Phase, Record, RepairBug, Result};
 use apply::ConsistentIndex;
 use raft_engine::consensus::HardState;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::path::PathBuf;
 use support::member_dir::{self, FETCHED_STORE, store_number};
 use wal::{Metadata, Recovered, SnapshotMarker, Wal};

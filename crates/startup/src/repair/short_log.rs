@@ -9,7 +9,7 @@ use crate::repair::diagnose::{is_ahead, last_entry, read_log, read_store};
 use crate::repair::error::At;
 use crate::repair::{MemberFiles, Result, ShortLogBug};
 use raft_engine::consensus::HardState;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use wal::{Metadata, SnapshotMarker, Wal};
 
 /// A readable log that ends before the intact store of the same history.

@@ -12,7 +12,7 @@ use crate::files::{Disk, Layout, Result, json};
 use crate::plan::{Directory, Facts};
 use crate::settings::ForceRequest;
 use model::Revision;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
@@ -20,7 +20,7 @@ use std::time::UNIX_EPOCH;
 /// How long a request prevails over a cluster that works. That is how an operator ends one on purpose.
 const FRESH_MS: u64 = 15 * 60_000;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator's operator must find.
     pub enum ForceBug {
         /// A request is obeyed although the member has run since.

@@ -14,7 +14,7 @@ use crate::repair::{self, Damage, MemberFiles, Part, Repair, ShortLog};
 use crate::{Activity, Answer, Cause, Environment, Error, Fault, Fetched, Network, Settings, StartBug};
 use futures::future::join_all;
 use model::{ClusterId, MemberEvent, MemberId};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

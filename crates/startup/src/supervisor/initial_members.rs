@@ -11,10 +11,10 @@ use crate::Settings;
 use crate::founding::Quorum;
 use crate::history::{History, Origin, overlap};
 use membership::Cluster;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use support::Unsafe;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator's operator must find.
     pub enum InitialMembersBug {
         /// A majority of empty members bootstraps a cluster.

@@ -6,7 +6,7 @@ use super::{Supervisor, TICK};
 use crate::founding::Stage;
 use crate::{Answer, Error, Node, Refusal};
 use futures::future::join_all;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 use support::Unsafe;
 use tokio::time::{sleep, timeout};

@@ -104,7 +104,7 @@ impl Supervisor {
 
     /// Raises the revision once for each choice of the operator, because clients of the discarded side have seen writes that
     /// this one lacks. Never completes.
-    #[seeded_bugs::seeded_bug(StartBug::ChoiceKeepsRevision, node.raise_revision().await => ())]
+    #[support::seeded_bugs::seeded_bug(StartBug::ChoiceKeepsRevision, node.raise_revision().await => ())]
     pub(super) async fn raise_after_choices(&self, node: &dyn Node) {
         loop {
             self.reports.kept.notified().await;

@@ -46,7 +46,7 @@ pub struct World {
     pub reads: bool,
     pub revocations: bool,
     pub goals: &'static [Goal],
-    /// A field instead of the switch of `seeded-bugs`, which does not reach the threads of the checker.
+    /// A field instead of the switch of `support::seeded_bugs`, which does not reach the threads of the checker.
     pub bugs: &'static [Bug],
 }
 

@@ -3,7 +3,7 @@
 use crate::host::journal::Loss;
 use crate::plot::{Damage, Part, Plot, Scenario, Stress};
 use crate::run::{Failure, crash_after_each_step, plot_of, run_seed};
-use seeded_bugs::SeededBug;
+use support::seeded_bugs::SeededBug;
 use std::ops::Range;
 
 /// Between members of this version, other rules hide these. The tests of their own crates find them.
@@ -18,7 +18,7 @@ const HIDDEN: [&str; 5] = [
 /// A bug that the simulator must find.
 #[derive(Clone, Copy, Debug)]
 pub enum Bug {
-    /// One of the crate `seeded-bugs`.
+    /// One of the module `support::seeded_bugs`.
     Shared(SeededBug),
     /// One that a crate declares itself, by its path.
     Local(&'static str),
@@ -169,11 +169,11 @@ impl Bug {
         let mut found = None;
         match self {
             Bug::Shared(bug) => {
-                seeded_bugs::switch_on(Some(bug));
+                support::seeded_bugs::switch_on(Some(bug));
                 found = run();
-                seeded_bugs::switch_on(None);
+                support::seeded_bugs::switch_on(None);
             }
-            Bug::Local(path) => drop(seeded_bugs::local::undetected([path].into_iter(), || {
+            Bug::Local(path) => drop(support::seeded_bugs::local::undetected([path].into_iter(), || {
                 found = run();
                 true
             })),

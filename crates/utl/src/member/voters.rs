@@ -5,13 +5,13 @@
 
 use membership::{Cluster, InitialCluster, Member, member_id};
 use model::MemberId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 
 /// Fewer voters than this are a step of a recovery, and not a size that the operator has chosen.
 const VOTERS_MIN: usize = 3;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of this module must find.
     pub enum VoterBug {
         /// The setting always wins.
@@ -221,7 +221,7 @@ mod tests {
         assert_eq!((0..1000).find_map(surprise), None);
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, VoterBug, || (0..1000)
+    support::seeded_bugs::test_detection!(seeded_bugs_are_found, VoterBug, || (0..1000)
         .find_map(surprise)
         .is_some());
 }

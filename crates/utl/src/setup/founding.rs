@@ -10,14 +10,14 @@
 //! The permission also expires, because copies of the setup and saved scripts keep it. Without its file, as in a setup from
 //! version 0.5, there is none.
 
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 
 /// The time of its creation in seconds since 1970, and a line for each member that has had it.
 pub(super) const PERMIT: &str = "new-cluster";
 const LIFETIME_SECS: i64 = 7 * 86_400;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of this module must find.
     pub enum FoundingBug {
         /// Every installer may create the cluster.
@@ -172,5 +172,5 @@ mod tests {
         assert_eq!([1, 2, 3, 4, 5].map(most_clusters), [1; 5]);
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, FoundingBug, || most_clusters(3) > 1);
+    support::seeded_bugs::test_detection!(seeded_bugs_are_found, FoundingBug, || most_clusters(3) > 1);
 }

@@ -8,13 +8,13 @@ use super::folder::{Folder, MEMBERS, RECORDS};
 use super::records::Records;
 use crate::Result;
 use ctl::Failure;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use x509::Certificate;
 
 pub(super) const LIST: &str = "revocations.crl";
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of revocations must find.
     pub enum RevocationBug {
         /// Only the newest certificate of a name is revoked.

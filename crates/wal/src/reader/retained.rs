@@ -8,7 +8,7 @@ use crate::record::EntryView;
 use crate::segment::Segment;
 use crate::segment::retained::{self, Boundary, RetentionLimit};
 use crate::{Entry, Error, Result, RetentionBug};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock, Weak};
 

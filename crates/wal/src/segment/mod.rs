@@ -213,7 +213,7 @@ impl Index {
     }
 
     /// Returns whether the log continues the entries of a segment. In etcd's segments, a snapshot can be anywhere.
-    #[seeded_bugs::seeded_bug(crate::RetentionBug::GapIgnored, self.reset_sequence => 0)]
+    #[support::seeded_bugs::seeded_bug(crate::RetentionBug::GapIgnored, self.reset_sequence => 0)]
     pub(crate) fn continues(&self, segment: &Segment) -> bool {
         segment.sequence >= self.reset_sequence && !segment.ends_with_etcd_frame()
     }

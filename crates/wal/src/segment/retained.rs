@@ -10,7 +10,7 @@
 use super::Segment;
 use crate::RetentionBug;
 use crate::frame::ChecksumSeed;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Arc, Weak};

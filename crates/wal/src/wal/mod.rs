@@ -16,7 +16,7 @@ use crate::segment::pool::{SHORT_BYTES, SegmentPool, is_spare};
 use crate::segment::{Index, SEGMENT_BYTES_MAX, Segment, is_segment_name};
 use crate::{Error, Options, Record, Recovered, Result, SnapshotMarker, Stats, persist_record};
 use parking_lot::RwLock;
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;

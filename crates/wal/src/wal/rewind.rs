@@ -3,7 +3,7 @@
 use super::Wal;
 use crate::segment::Index;
 use crate::{Recovered, Result, RewindBug, SnapshotMarker};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 impl Index {
     /// Returns the lowest index from which the entries alone lead to the present state.

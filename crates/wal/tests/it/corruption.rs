@@ -238,7 +238,7 @@ fn first_part_of_a_released_segment_is_ignored() {
     }
 }
 
-seeded_bugs::test_detection!(bugs_about_leftovers_are_found, wal::LeftoverBug, || {
+support::seeded_bugs::test_detection!(bugs_about_leftovers_are_found, wal::LeftoverBug, || {
     !copies_are_whole(110)
 });
 
@@ -281,7 +281,7 @@ fn entries_before_the_marker_continue_an_older_store() {
     }
 }
 
-seeded_bugs::test_detection!(bugs_about_older_stores_are_found, wal::RewindBug, || {
+support::seeded_bugs::test_detection!(bugs_about_older_stores_are_found, wal::RewindBug, || {
     !older_stores_continue(3, 0)
 });
 

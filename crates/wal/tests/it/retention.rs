@@ -195,6 +195,6 @@ fn retained_segments_are_readable_on_a_real_disk() {
     assert_eq!(reopen().reader().retained_bytes(), 0);
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, RetentionBug, || {
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, RetentionBug, || {
     !(frees_the_disk() && survives_a_file_of_another_log() && (0..20).all(matches_the_model))
 });

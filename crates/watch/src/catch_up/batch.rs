@@ -16,7 +16,7 @@ use crate::stream::response::EncodedEvents;
 use bytes::Bytes;
 use model::{EventKind, Revision};
 use mvcc::{LargeRevision, StoredEvent};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::mem::take;
 use std::ops::Range;

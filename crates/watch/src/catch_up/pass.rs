@@ -12,7 +12,7 @@ use crate::state::ring::RevisionEvents;
 use crate::{Error, WatchBug};
 use model::{Revision, RevisionKey};
 use mvcc::{CompactedSearch, EventReader, LargeRevision, Read, View};
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::cell::LazyCell;
 use std::ops::ControlFlow;
 use std::sync::Arc;

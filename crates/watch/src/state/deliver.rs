@@ -7,7 +7,7 @@ use super::watcher::SyncState;
 use crate::stream::queue::{EnqueueResult, Events};
 use crate::{Options, WatchBug};
 use bytes::Bytes;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::task::Waker;
 
 /// A watcher, and the position of a change in its range.

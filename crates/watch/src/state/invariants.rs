@@ -2,7 +2,7 @@
 
 use super::State;
 use super::watcher::SyncState;
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 impl State {
     /// Checks that every watcher is where its state says, and that the counters agree. A watcher that is in neither the

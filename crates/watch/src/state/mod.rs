@@ -25,7 +25,7 @@ use model::{KeyRange, Revision};
 use mvcc::{LargeRevision, Read, RevisionChanges, Store};
 use progress::ProgressTimer;
 use ring::{RevisionEvents, Ring};
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map};
 use std::sync::Arc;
 use std::task::Waker;

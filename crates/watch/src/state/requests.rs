@@ -9,7 +9,7 @@ use crate::{NO_WATCH, WatchBug};
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use model::{Rejection, Revision};
 use mvcc::Read;
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::sync::Arc;
 use std::task::Waker;
 

@@ -5,7 +5,7 @@ use crate::WatchBug;
 use bytes::Bytes;
 use model::{KeyRange, Revision};
 use mvcc::RevisionChanges;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

@@ -13,7 +13,7 @@ use crate::sync::Mutex;
 use model::pb::etcdserverpb::{ResponseHeader, WatchResponse};
 use model::{Revision, pb};
 use mvcc::LargeRevision;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{HashSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;

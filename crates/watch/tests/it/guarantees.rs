@@ -482,7 +482,7 @@ fn the_guarantees_hold_with_a_reserve() {
     check_guarantees_with_reserve();
 }
 
-seeded_bugs::test_detection!(the_guarantees_find_each_seeded_bug, watch::WatchBug, || {
+support::seeded_bugs::test_detection!(the_guarantees_find_each_seeded_bug, watch::WatchBug, || {
     let checks = [
         check_guarantees_with_reserve,
         crate::overtaken::check_compaction_during_search,

@@ -320,6 +320,6 @@ fn a_watcher_is_not_swapped_for_one_in_a_restored_cluster() {
     }
 }
 
-seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, WatchBug, || {
+support::seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, WatchBug, || {
     (0..1000).any(|seed| run(seed).is_err())
 });

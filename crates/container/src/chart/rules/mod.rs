@@ -12,7 +12,7 @@ pub(super) mod stop;
 #[cfg(test)]
 mod tests;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the models of the chart must find.
     pub enum ChartBug {
         /// An open port counts as the report of an empty volume.

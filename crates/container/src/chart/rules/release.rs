@@ -2,7 +2,7 @@
 
 use super::ChartBug;
 use model::pb::etcdserverpb as pb;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// An installation of the chart.
 #[derive(Clone, Debug)]

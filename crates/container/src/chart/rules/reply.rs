@@ -2,7 +2,7 @@
 
 use super::ChartBug;
 use super::release::Release;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::net::IpAddr;
 
 /// A state that a pod reports.

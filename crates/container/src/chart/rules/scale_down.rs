@@ -3,7 +3,7 @@
 use super::ChartBug;
 use super::release::{Member, Release};
 use super::reply::{Lookup, VolumeProbe};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Time for which CoreDNS, as kubeadm configures it, can deny the name of a new pod.

@@ -6,7 +6,7 @@
 use super::ChartBug;
 use super::release::{Member, Release};
 use super::reply::{Lookup, State, VolumeProbe};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// The pod that founds the cluster.
 pub(crate) const FOUNDER: u32 = 0;

@@ -9,7 +9,7 @@
 use super::ChartBug;
 use super::release::{Member, Release};
 use super::reply::{Answer, State};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a member's metrics say about it. Every release has these metrics.

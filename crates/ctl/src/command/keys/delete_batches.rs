@@ -11,9 +11,9 @@ use client::pb::etcdserverpb::{
 use client::{Client, kv};
 use model::{ChangeTag, KeyRange};
 use restore_prefix::Revisions;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of a deletion in batches must find.
     pub enum BatchBug {
         /// A batch ends before its last key.
@@ -177,6 +177,6 @@ mod tests {
         assert_eq!((0..500).find(|seed| !matches_one_request(*seed)), None);
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, BatchBug, || !(0..500)
+    support::seeded_bugs::test_detection!(seeded_bugs_are_found, BatchBug, || !(0..500)
         .all(matches_one_request));
 }

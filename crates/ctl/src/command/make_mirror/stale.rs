@@ -8,7 +8,7 @@ use bytes::Bytes;
 use client::pb::etcdserverpb::RangeRequest;
 use client::{Client, kv, outlast_outage};
 use model::Rejection;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::HashSet;
 
 /// Keys in one read.
@@ -16,7 +16,7 @@ const PAGE: i64 = 1000;
 /// Keys that are printed.
 const NAMED_MAX: u64 = 20;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of a mirror's start must find.
     pub enum MirrorBug {
         /// The mirror runs although it keeps deleted keys.
@@ -196,5 +196,5 @@ mod tests {
         assert!(starts_exactly_if_harmless());
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, MirrorBug, || !starts_exactly_if_harmless());
+    support::seeded_bugs::test_detection!(seeded_bugs_are_found, MirrorBug, || !starts_exactly_if_harmless());
 }

@@ -5,7 +5,7 @@ use crate::format::kv::Fields;
 use crate::format::{LogRow, log_revision};
 use crate::{MvccBug, Result, View};
 use model::{Revision, RevisionKey};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::ops::Bound;
 use std::sync::atomic::Ordering::Relaxed;

@@ -15,7 +15,7 @@ use crate::counts::index::KeyCountIndex;
 use crate::format::PreviousVersion;
 use model::{Revision, RevisionKey};
 use parking_lot::RwLock;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 

@@ -29,7 +29,7 @@ fn large_requests_on_rocksdb_are_atomic() {
     assert!((0..4).map(play::<RocksDb>).sum::<usize>() > 4);
 }
 
-seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, SpillBug, || {
+support::seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, SpillBug, || {
     (0..100).any(|seed| std::panic::catch_unwind(|| play::<MemoryBackend>(seed)).is_err())
 });
 

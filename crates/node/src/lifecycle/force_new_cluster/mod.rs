@@ -13,7 +13,7 @@ use model::MemberId;
 use prost::Message;
 use raft_engine::ChangeKind;
 use raft_engine::consensus::HardState;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use startup::{Fault, Promotion};
 use std::collections::BTreeSet;
 use wal::{Record, Recovered, Wal};
@@ -21,7 +21,7 @@ use wal::{Record, Recovered, Wal};
 #[cfg(test)]
 mod tests;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of this module must find.
     pub enum ForceBug {
         /// Entries beyond the stored commit index are dropped.

@@ -154,4 +154,4 @@ fn the_member_becomes_the_only_voter_and_keeps_its_entries() {
     check_all().unwrap();
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, ForceBug, || check_all().is_err());
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, ForceBug, || check_all().is_err());

@@ -202,9 +202,9 @@ fn logins_match_the_model() {
     assert_eq!(violation(), None);
 }
 
-seeded_bugs::test_detection!(the_model_finds_bugs_of_the_checks, LoginBug, || violation()
+support::seeded_bugs::test_detection!(the_model_finds_bugs_of_the_checks, LoginBug, || violation()
     .is_some());
-seeded_bugs::test_detection!(the_model_finds_bugs_of_the_cache, PasswordCacheBug, || violation(
+support::seeded_bugs::test_detection!(the_model_finds_bugs_of_the_cache, PasswordCacheBug, || violation(
 )
 .is_some());
 

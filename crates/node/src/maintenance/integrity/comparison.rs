@@ -7,12 +7,12 @@ use super::hash_checks::differing_from;
 use crate::{Handle, Result};
 use model::{MemberId, Revision};
 use mvcc::{HashKv, Read};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// Largest store that others are asked to scan. etcd takes about 5 ms for each megabyte.
 const SCAN_BYTES_MAX: u64 = 2 << 20;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of this module must find.
     pub enum ComparisonBug {
         /// A learner asks for hashes.
@@ -139,6 +139,6 @@ mod tests {
         assert_eq!((0..=u8::MAX).find(|compactions| is_wrong(*compactions)), None);
     }
 
-    seeded_bugs::test_detection!(seeded_bugs_are_found, ComparisonBug, || (0..=u8::MAX)
+    support::seeded_bugs::test_detection!(seeded_bugs_are_found, ComparisonBug, || (0..=u8::MAX)
         .any(is_wrong));
 }

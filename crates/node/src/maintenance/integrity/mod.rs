@@ -63,7 +63,7 @@ impl Integrity {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator's runs with damaged files must find.
     pub enum IntegrityBug {
         /// A snapshot is sent without a verification.
@@ -81,7 +81,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the simulator's runs with damaged files and its scenarios must find.
     pub enum OverlapBug {
         /// Two members stop for their repairs at the same time.

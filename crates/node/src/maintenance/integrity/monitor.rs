@@ -6,7 +6,7 @@ use crate::OverlapBug;
 use crate::jobs::job::Job;
 use crate::state::core::Core;
 use model::MemberEvent;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use startup::repair::decide::{Reaction, Voters, react};
 use startup::repair::{Damage, Part};
 use std::sync::{Arc, Weak};

@@ -8,7 +8,7 @@ use crate::{Error, Maintenance, OverlapBug, Result};
 use bytes::Bytes;
 use model::MemberId;
 use raft_engine::{Checkpoint, Transport};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use startup::engines::{engine_files, identify};
 use std::path::Path;
 use std::sync::atomic::Ordering;

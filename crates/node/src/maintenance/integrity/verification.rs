@@ -3,7 +3,7 @@
 use super::{Integrity, IntegrityBug};
 use crate::jobs::job::{Job, NEVER};
 use crate::state::shared::Shared;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use startup::repair::Part;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -9,7 +9,7 @@ use super::SiteBug;
 use super::replica::ReplicaState;
 use crate::members::MemberState;
 use crate::state::core::Core;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;

@@ -19,7 +19,7 @@ pub enum SiteError {
     NotReady(String),
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs of replicas and sites that the simulator must find.
     pub enum SiteBug {
         /// A replica serves linearizable reads from its own state.
@@ -41,7 +41,7 @@ seeded_bugs::declare! {
     }
 }
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs by which a replica, or a voter beside etcd, harms its cluster. The simulator must find them.
     pub enum GuestBug {
         /// A learner proposes like a voter.

@@ -5,7 +5,7 @@ use super::{SiteBug, SiteError};
 use crate::{Caller, Members};
 use model::pb::quorate::sites::v1::{PromoteRequest, PromoteResponse, StateResponse};
 use model::{MemberId, Rejection, Revision};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use startup::Supervisor;
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -11,7 +11,7 @@ use model::pb::quorate::sites::v1::switch_step::Action;
 use model::pb::quorate::sites::v1::{SwitchRequest, SwitchResponse, SwitchStep};
 use model::{MemberId, Rejection};
 use raft_engine::Replication;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use tokio::time::sleep;
 
 /// Returns the steps that remain. A voter is demoted only after all new ones vote, and one of them leads.

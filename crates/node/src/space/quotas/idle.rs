@@ -3,7 +3,7 @@
 use super::{Parts, QuotaUsage, ScopeUsage};
 use crate::space::SpaceBug;
 use mvcc::{Store, View};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
 

@@ -4,7 +4,7 @@ use super::{Quota, QuotaScope, ScopeUsage};
 use crate::space::SpaceBug;
 use crate::{Error, Result};
 use mvcc::Usage;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 /// Room above a limit for writes that only enlarge existing keys: the most that such a write may add, and the part of
 /// the limit. Kubernetes deletes an object by first adding a timestamp to it, and then updates its status. The second

@@ -6,7 +6,7 @@ use super::{Measured, Parts, Quota, QuotaUsage};
 use crate::space::SpaceBug;
 use auth::AuthSnapshot;
 use mvcc::{Store, Usage, UsageChanges};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 

@@ -32,7 +32,7 @@ use model::pb::etcdserverpb::request_op::Request as Op;
 use model::pb::etcdserverpb::{PutRequest, RequestOp};
 use model::{KeyRange, Request};
 use mvcc::{Read, Usage, UsageChanges, View};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::fmt;
 use std::ops::ControlFlow;
 use std::sync::Arc;

@@ -366,4 +366,4 @@ fn quotas_and_recovery_follow_the_model() {
     assert_eq!(run(support::seeds(0..16)), Ok(()));
 }
 
-seeded_bugs::test_detection!(the_model_finds_seeded_bugs, SpaceBug, || run(0..16).is_err());
+support::seeded_bugs::test_detection!(the_model_finds_seeded_bugs, SpaceBug, || run(0..16).is_err());

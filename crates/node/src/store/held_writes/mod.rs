@@ -16,7 +16,7 @@ use bytes::Bytes;
 use layers::{Layer, LayeredSnapshot};
 use parking_lot::Mutex;
 use raft_engine::{DelayBug, EntryRange};
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::path::Path;

@@ -9,7 +9,7 @@ use crate::state::inner::NodeInner;
 use bytes::{Buf, BufMut};
 use lineage::{Lineage, Relation, Terms};
 use model::Revision;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};

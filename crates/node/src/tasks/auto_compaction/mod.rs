@@ -15,7 +15,7 @@ use file::AgesFile;
 use model::pb::etcdserverpb::CompactionRequest;
 use model::{Rejection, Request, Revision};
 use mvcc::Read;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use raft::eraftpb::{Message, MessageType};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 use crate::consensus::raft_node::RaftNode;
 use crate::encoding::message::CONTEXT_BYTES_MAX;

@@ -14,7 +14,7 @@
 use std::cmp::Reverse;
 
 use raft::eraftpb::Message;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 use crate::consensus::raft_node::RaftNode;
 use crate::{LearnerBug, Role};

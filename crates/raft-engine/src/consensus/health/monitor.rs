@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use raft::ProgressState;
 use raft::eraftpb::{Message, MessageType};
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 use super::apply_lag::ApplyLag;
 use super::handover::{Candidate, Handover, HandoverPolicy, Leader, SLOW_MS, Time};

@@ -7,7 +7,7 @@
 //! The state machine keeps the writes of such entries in memory until [`ApplyPositions::durable`] covers them. Configuration
 //! changes always wait for the disk.
 
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use wal::Entry;
 
 use crate::consensus::raft_node::RaftNode;

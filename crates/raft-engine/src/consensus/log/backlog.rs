@@ -59,7 +59,7 @@ impl Backlog {
 
     /// Returns the lowest index that is known to be from an elected leader. A member without such an entry is new, and
     /// gets a snapshot: the log lacks restored data, and can have entries that its version does not know.
-    #[seeded_bugs::seeded_bug(crate::BacklogBug::NewMemberGetsLog, return 0)]
+    #[support::seeded_bugs::seeded_bug(crate::BacklogBug::NewMemberGetsLog, return 0)]
     pub(crate) fn first_elected(&self) -> u64 {
         if self.base.1 > BOOTSTRAP_TERM {
             return self.base.0;

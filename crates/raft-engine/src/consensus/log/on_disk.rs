@@ -4,7 +4,7 @@
 //! entries before the snapshot marker are unknown. Reading gigabytes would slow every start down, so a leader reads them
 //! only when a follower would otherwise get a snapshot.
 
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 use super::backlog::Backlog;
 use crate::BacklogBug;

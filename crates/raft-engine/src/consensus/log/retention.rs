@@ -1,7 +1,7 @@
 //! Log compaction, and checkpoints for followers that need compacted entries.
 
 use raft::ProgressState;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use wal::Entry;
 
 use super::backlog::{Backlog, BacklogRead};

@@ -12,7 +12,7 @@
 use std::collections::VecDeque;
 
 use raft::eraftpb::{Message, MessageType};
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 use crate::consensus::event::{Effects, SnapshotInstall, Write};
 use crate::consensus::raft_node::{RaftNode, Ready};

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use raft::ProgressState;
 use raft::eraftpb::{Entry, Message, MessageType};
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 use super::queue::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX, ProposalQueue};
 use super::sent::SentProposals;

@@ -7,7 +7,7 @@ mod sent_changes;
 
 use bytes::Bytes;
 use raft::eraftpb::{Entry, EntryType, Message};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 use super::event::Effects;
 use super::options::CoreOptions;

@@ -4,7 +4,7 @@
 //! dead leader it may cost the quorum. So the caller is told, and can check again.
 
 use bytes::Bytes;
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use wal::Entry;
 
 use crate::UnknownOutcome;

@@ -8,7 +8,7 @@ mod validate;
 
 use bytes::Bytes;
 use raft::eraftpb::Message;
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use wal::Entry;
 
 use super::election::lost_tail::LostTail;

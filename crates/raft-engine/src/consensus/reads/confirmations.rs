@@ -9,7 +9,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 use super::messages::Response;
 use super::recipients::Recipients;

@@ -28,7 +28,7 @@ mod recipients;
 
 use bytes::Bytes;
 use raft::eraftpb::Message;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 use self::confirmations::Confirmations;
 use self::messages::{Condition, ReadMessage, Response};

@@ -11,7 +11,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 use super::messages::Response;
 use crate::consensus::replication::round_trips::READ_ROUNDS_MAX;

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use raft::ProgressState;
-use seeded_bugs::{SeededBug, seeded_bug};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use wal::Entry;
 
 use super::pacing::Pacing;

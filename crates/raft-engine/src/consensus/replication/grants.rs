@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use raft::eraftpb::{Message, MessageType};
 use raft::{Progress, ProgressState};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use wal::Entry;
 
 use super::round_trips::RoundTrips;

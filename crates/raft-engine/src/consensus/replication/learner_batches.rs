@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use raft::ProgressState;
 use raft::eraftpb::{Message, MessageType};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 use crate::LearnerBug;
 use crate::consensus::raft_node::RaftNode;

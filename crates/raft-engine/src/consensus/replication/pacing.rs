@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use raft::eraftpb::{Message, MessageType};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 use crate::BacklogBug;
 use crate::consensus::raft_node::RaftNode;

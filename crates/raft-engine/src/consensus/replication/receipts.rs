@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use raft::ProgressState;
 use raft::eraftpb::{Message, MessageType};
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
 use crate::DelayBug;
 use crate::consensus::log::writes::Writes;

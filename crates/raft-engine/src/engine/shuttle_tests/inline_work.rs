@@ -35,9 +35,9 @@ fn seeded_bugs_are_found() {
         (SeededBug::DropsWithoutWake, "deadlock"),
         (SeededBug::StopsDuringInlineJob, "still open"),
     ] {
-        seeded_bugs::set(Some(bug));
+        support::seeded_bugs::set(Some(bug));
         let outcome = std::panic::catch_unwind(|| check_cluster(100));
-        seeded_bugs::set(None);
+        support::seeded_bugs::set(None);
         let Err(panic) = outcome else {
             panic!("{bug:?} was not found");
         };

@@ -18,7 +18,7 @@ use crate::founding::{Founder, LISTEN_TIME, Quorum, Stage, View};
 use crate::{NodeView, PromotionBug};
 use membership::Member;
 use model::MemberId;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

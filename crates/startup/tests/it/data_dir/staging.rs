@@ -56,7 +56,7 @@ fn a_second_process_cannot_disturb_a_restore() {
     assert!(matches!(recover(&host), Err(Error::InUse(_))));
 }
 
-seeded_bugs::ignored_unless_on! {
+support::seeded_bugs::ignored_unless_on! {
     /// The simulator finds the other bugs of a restore on start. Its etcd never founds a cluster.
     #[test]
     fn bugs_that_need_another_program_are_found() {
@@ -66,7 +66,7 @@ seeded_bugs::ignored_unless_on! {
         ];
         for (bug, test) in tests {
             let fails = || std::panic::catch_unwind(test).is_err();
-            assert_eq!(seeded_bugs::local::undetected([bug.path()].into_iter(), fails), [""; 0]);
+            assert_eq!(support::seeded_bugs::local::undetected([bug.path()].into_iter(), fails), [""; 0]);
         }
     }
 }

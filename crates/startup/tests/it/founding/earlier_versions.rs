@@ -45,7 +45,7 @@ fn members_with_different_snapshots_found_no_cluster() {
     assert!(!agree(founder(1, 10), founder(2, 20)));
 }
 
-seeded_bugs::ignored_unless_on! {
+support::seeded_bugs::ignored_unless_on! {
     /// The simulator finds the other bugs of a founding.
     #[test]
     fn bugs_that_lineages_hide_are_found() {
@@ -56,7 +56,7 @@ seeded_bugs::ignored_unless_on! {
         ];
         for (bug, test) in tests {
             let fails = || std::panic::catch_unwind(test).is_err();
-            assert_eq!(seeded_bugs::local::undetected([bug.path()].into_iter(), fails), [""; 0]);
+            assert_eq!(support::seeded_bugs::local::undetected([bug.path()].into_iter(), fails), [""; 0]);
         }
     }
 }

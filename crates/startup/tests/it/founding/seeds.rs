@@ -53,7 +53,7 @@ fn one_wrong_url_joins_no_cluster() {
     assert_eq!(misleading_settings(), Vec::<String>::new());
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, SeedBug, || !misleading_settings()
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, SeedBug, || !misleading_settings()
     .is_empty());
 
 #[test]

@@ -7,7 +7,7 @@ use crate::world::time::Nanos;
 use crate::world::transport::{Endpoint, Message};
 use node::Error;
 use parking_lot::Mutex;
-use seeded_bugs::SeededBug;
+use support::seeded_bugs::SeededBug;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;

@@ -74,7 +74,7 @@ impl Backup {
             let reader = Reader::new(self.destination.open(), Vec::from_iter(self.key())).map_err(text)?;
             read(&reader).map_err(text)
         };
-        let run = seeded_bugs::local::inherit(run);
+        let run = support::seeded_bugs::local::inherit(run);
         std::thread::scope(|scope| scope.spawn(run).join()).map_err(|_| "a reader has panicked".to_owned())?
     }
 

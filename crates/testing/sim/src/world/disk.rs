@@ -5,7 +5,7 @@
 
 use crate::world::rng::Rng;
 use parking_lot::Mutex;
-use seeded_bugs::SeededBug;
+use support::seeded_bugs::SeededBug;
 use std::io;
 use std::sync::Arc;
 use wal::{CrashPolicy, Dir, File, MemoryDir};

@@ -5,7 +5,7 @@ use crate::world::rng::Rng;
 use crate::world::time::{MICRO, MILLI, Nanos, SECOND};
 use crate::world::transport::{Endpoint, Envelope, Message};
 use raft_engine::PeerMessage;
-use seeded_bugs::SeededBug;
+use support::seeded_bugs::SeededBug;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// State of the network.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use seeded_bugs::SeededBug;
+use support::seeded_bugs::SeededBug;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs;
 use std::hash::Hasher;

@@ -17,7 +17,7 @@ fn members_discard_only_the_history_that_their_settings_allow() {
     play(support::seeds(0..2)).unwrap_or_else(|failure| panic!("{failure}"));
 }
 
-::seeded_bugs::test_detection!(seeded_bugs_are_found, node::CompactionBug, || {
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, node::CompactionBug, || {
     play(0..2)
         .inspect_err(|failure| println!("{:.100}", failure.violation))
         .is_err()

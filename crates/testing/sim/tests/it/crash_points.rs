@@ -1,7 +1,7 @@
 //! Crash points of runs with some thousands of operations. `QUORATE_SEEDS=A..B` tests more seeds.
 
 #[cfg(feature = "bugs")]
-use seeded_bugs::SeededBug;
+use support::seeded_bugs::SeededBug;
 use sim::{FaultKinds, Plot, SECOND, Scenario, SimConfig, Totals, crash_points};
 
 /// Returns a configuration that exercises everything stored on disk: puts, deletes, transactions, compactions, leases,
@@ -93,9 +93,9 @@ fn members_recover_votes_and_reported_log() {
 /// Catches crash points that detect nothing.
 #[cfg(feature = "bugs")]
 fn detect(bug: SeededBug) {
-    seeded_bugs::switch_on(Some(bug));
+    support::seeded_bugs::switch_on(Some(bug));
     let report = crash_points(1, busy(1, 1), 6);
-    seeded_bugs::switch_on(None);
+    support::seeded_bugs::switch_on(None);
     let found = report.expect_err("the seeded bug was not found");
     println!("{bug:?}: {}", found.violation);
 }

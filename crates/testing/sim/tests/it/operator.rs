@@ -59,7 +59,7 @@ full_tests! {
     a_forgotten_request_forces_nothing => assert!(forget_force_requests().unwrap() >= 4),
 }
 
-seeded_bugs::test_detection!(outdated_force_requests_are_detected, startup::ForceBug, || {
+support::seeded_bugs::test_detection!(outdated_force_requests_are_detected, startup::ForceBug, || {
     forget_force_requests().is_err()
 });
 
@@ -81,7 +81,7 @@ full_tests! {
 fn watchers_that_miss_a_recovery_are_detected() {
     use mvcc::HistoryGapBug::{ForkIgnored, ReusedRevisionsTrusted, SkippedRevisionWatched};
     let bugs = [ForkIgnored, ReusedRevisionsTrusted, SkippedRevisionWatched].map(|bug| bug.path());
-    let missed = seeded_bugs::local::undetected(bugs.into_iter(), || lose_watched_writes().is_err());
+    let missed = support::seeded_bugs::local::undetected(bugs.into_iter(), || lose_watched_writes().is_err());
     assert!(missed.is_empty(), "seeded bugs were not detected: {missed:?}");
 }
 
@@ -98,7 +98,7 @@ full_tests! {
     a_forgotten_flag_completes_its_force => crash_throughout("forget the flag to force", 10),
 }
 
-seeded_bugs::test_detection!(misread_force_flags_are_detected, startup::ForceFlagBug, || {
+support::seeded_bugs::test_detection!(misread_force_flags_are_detected, startup::ForceFlagBug, || {
     count_in("forget the flag to force", "forgotten flags").is_err()
         || crash_after_each("forget the flag to force").is_err()
 });
@@ -115,12 +115,12 @@ full_tests! {
     a_new_cluster_needs_all_listed_members => assert!(start_with_other_lists().unwrap() >= 4),
 }
 
-seeded_bugs::test_detection!(
+support::seeded_bugs::test_detection!(
     clusters_without_their_members_are_detected,
     startup::InitialMembersBug,
     || { start_with_other_lists().is_err() }
 );
 
-seeded_bugs::test_detection!(faulty_markers_are_detected, startup::data_dir::MarkerBug, || {
+support::seeded_bugs::test_detection!(faulty_markers_are_detected, startup::data_dir::MarkerBug, || {
     crash_after_each("go back to etcd and forth").is_err()
 });

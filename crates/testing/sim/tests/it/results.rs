@@ -32,21 +32,21 @@ fn a_member_renews_leases_or_sends_its_clients_away() {
     play(Scenario::OneWayConnections).unwrap_or_else(|failure| panic!("{failure}"));
 }
 
-::seeded_bugs::test_detection!(
+support::seeded_bugs::test_detection!(
     seeded_bugs_of_one_way_connections_are_found,
     node::OneWayBug,
     || { fails(Scenario::OneWayConnections) }
 );
-::seeded_bugs::test_detection!(
+support::seeded_bugs::test_detection!(
     seeded_bugs_of_full_stores_are_found,
     node::FullStoreBug,
     || fails(Scenario::FillingBurst)
 );
-::seeded_bugs::test_detection!(
+support::seeded_bugs::test_detection!(
     seeded_bugs_of_long_leases_are_found,
     node::LongLeaseBug,
     || fails(Scenario::IdleLease)
 );
-::seeded_bugs::test_detection!(seeded_bugs_of_new_voters_are_found, node::PendingVoterBug, || {
+support::seeded_bugs::test_detection!(seeded_bugs_of_new_voters_are_found, node::PendingVoterBug, || {
     fails(Scenario::MistypedVoter)
 });

@@ -37,7 +37,7 @@ full_tests! {
     operators_cause_no_violation => run_with_retention(Plot::Operator(None), 0..4),
 }
 
-::seeded_bugs::test_detection!(seeded_bugs_are_found, raft_engine::BacklogBug, || {
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, raft_engine::BacklogBug, || {
     (0..2).any(|seed| {
         play(seed)
             .inspect_err(|failure| println!("{:.100}", failure.violation))

@@ -9,7 +9,7 @@ use crate::Result;
 use crate::directory::lock;
 use ctl::Failure;
 use rustix::fs::FlockOperation;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
@@ -22,7 +22,7 @@ const UNFINISHED_LOG_SUFFIX: &str = ".restore-unfinished";
 /// A killed process can hold its lock for a moment longer.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the tests of this module must find.
     #[allow(dead_code, unreachable_pub, reason = "only the tests list them")]
     pub enum TargetBug {

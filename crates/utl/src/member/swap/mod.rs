@@ -13,7 +13,7 @@
 #[cfg(test)]
 mod tests;
 
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
@@ -27,7 +27,7 @@ const DISCARDED: &str = "restore.discarded";
 /// The journal's second step. In the first, it has the name that the old data moves to.
 const INSTALL: &str = "install";
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of this module must find.
     pub enum SwapBug {
         /// The journal does not record that the old data has moved, so a second run moves the new data too.

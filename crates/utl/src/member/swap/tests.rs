@@ -110,4 +110,4 @@ fn a_killed_swap_loses_nothing() {
     assert_eq!(explore(), Ok(()));
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, SwapBug, || explore().is_err());
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, SwapBug, || explore().is_err());

@@ -511,5 +511,5 @@ fn every_run_is_safe_and_a_repaired_cluster_reaches_its_description() {
     assert!(survivors.count() as u64 > SEEDS / 2);
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, PlanBug, || (0..SEEDS)
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, PlanBug, || (0..SEEDS)
     .any(|seed| story(seed).is_err()));

@@ -6,9 +6,9 @@
 use super::state::{Access, Cluster, Data, Files, Former, Listed, Machine, Member, State, User};
 use crate::setup::replacement::Stage;
 use crate::setup::settings::host;
-use seeded_bugs::seeded_bug;
+use support::seeded_bugs::seeded_bug;
 
-seeded_bugs::declare! {
+support::seeded_bugs::declare! {
     /// Bugs that the model of this module must find.
     pub enum PlanBug {
         /// A member is restarted although another one is down.

@@ -91,7 +91,7 @@ fn exactly_the_earlier_certificates_of_a_name_are_revoked() {
     assert_eq!(check_stories(), Ok(()));
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, RevocationBug, || check_stories().is_err());
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, RevocationBug, || check_stories().is_err());
 
 #[test]
 fn a_deleted_application_is_revoked_without_a_successor() {

@@ -121,7 +121,7 @@ fn ensure(holds: bool, fault: &str, world: &impl std::fmt::Debug) -> Verdict {
     }
 }
 
-seeded_bugs::test_detection!(seeded_bugs_are_found, ChartBug, || {
+support::seeded_bugs::test_detection!(seeded_bugs_are_found, ChartBug, || {
     let models = [
         volumes::exits,
         volumes::scale_downs,

@@ -6,7 +6,7 @@ fn only_the_remains_of_a_restore_are_replaced() {
     play();
 }
 
-seeded_bugs::test_detection!(the_tests_find_each_seeded_bug, TargetBug, || catch_unwind(play)
+support::seeded_bugs::test_detection!(the_tests_find_each_seeded_bug, TargetBug, || catch_unwind(play)
     .is_err());
 
 fn play() {

@@ -3,7 +3,7 @@
 //! The body of a function contains only correct code. An attribute above it states how a bug changes that code:
 //!
 //! ```
-//! use seeded_bugs::{SeededBug, seeded_bug};
+//! use support::seeded_bugs::{SeededBug, seeded_bug};
 //!
 //! #[seeded_bug(SeededBug::FsyncSkipped, syncs.push(..) => ())]
 //! #[seeded_bug(SeededBug::AppliedIndexLate, index + 1 => _ - 1)]
@@ -25,22 +25,24 @@
 //! and `{..}` match any content. In `WRONG`, `_` stands for the matched expression. If one expression contains that of
 //! another attribute, its attribute comes first.
 //!
-//! The feature `on` is enabled only by the simulator. Without it, the compiler removes the bugs.
+//! The feature `seeded-bugs` is enabled only by the simulator. Without it, the compiler removes the bugs.
 //!
 //! A crate with a model of its own lists its bugs with [`declare!`], and checks the model with [`test_detection!`].
 
-#[cfg(all(feature = "on", not(debug_assertions)))]
+#[cfg(all(feature = "seeded-bugs", not(debug_assertions)))]
 compile_error!(
-    "seeded bugs are for the simulator: the feature `seeded-bugs/on` must be off in release builds"
+    "seeded bugs are for the simulator: the feature `support/seeded-bugs` must be off in release builds"
 );
 
 #[doc(hidden)]
 pub mod local;
 
-#[cfg(feature = "on")]
+#[cfg(feature = "seeded-bugs")]
 use std::cell::Cell;
 
 pub use seeded_bugs_macro::seeded_bug;
+#[doc(inline)]
+pub use crate::{declare, ignored_unless_on, test_detection};
 
 macro_rules! bugs {
     ($($name:ident $like:literal $what:literal;)*) => {
@@ -119,34 +121,34 @@ bugs! {
     LostChangeWaits "no wait for a timeout" "a membership change that is lost with its leader is not reported";
 }
 
-#[cfg(feature = "on")]
+#[cfg(feature = "seeded-bugs")]
 thread_local! {
     /// One per thread, because each simulation runs in its own thread.
     static SWITCHED_ON: Cell<Option<SeededBug>> = const { Cell::new(None) };
 }
 
 /// Activates a bug in this thread, or deactivates all.
-#[cfg(feature = "on")]
+#[cfg(feature = "seeded-bugs")]
 pub fn switch_on(bug: Option<SeededBug>) {
     SWITCHED_ON.set(bug);
 }
 
 impl SeededBug {
     /// Returns whether the bug is active in this thread.
-    #[cfg(feature = "on")]
+    #[cfg(feature = "seeded-bugs")]
     pub fn is_on(self) -> bool {
         SWITCHED_ON.get() == Some(self)
     }
 
     /// Returns false: seeded bugs are not compiled into this build.
-    #[cfg(not(feature = "on"))]
+    #[cfg(not(feature = "seeded-bugs"))]
     #[inline(always)]
     pub const fn is_on(self) -> bool {
         false
     }
 }
 
-#[cfg(all(test, feature = "on"))]
+#[cfg(all(test, feature = "seeded-bugs"))]
 mod tests {
     use super::*;
 
