@@ -221,7 +221,7 @@ impl StateMachine {
         command: &Command,
         client: Client<'_>,
     ) -> Result<ApplyResult, Error> {
-        failpoint::point!("beforeApplyOneEntryNormal");
+        support::failpoint::point!("beforeApplyOneEntryNormal");
         self.advance(index, term, Some(command.id))?;
         let cost = quota::cost(&command.request);
         let room = self.has_room(cost);
@@ -246,14 +246,14 @@ impl StateMachine {
         change: &Change,
         configuration: Bytes,
     ) -> Result<Result<(), Rejection>, Error> {
-        failpoint::point!("beforeApplyOneConfChange");
+        support::failpoint::point!("beforeApplyOneConfChange");
         self.advance(index, term, None)?;
         // Members that run etcd count learners only here, so this must not be left to the proposing member.
         let rows = match self.cluster.apply(change, Some(self.options.learners_max)) {
             Ok(rows) => rows,
             Err(rejection) => return Ok(Err(rejection)),
         };
-        failpoint::point!("memberBeforeRows");
+        support::failpoint::point!("memberBeforeRows");
         self.add_rows(rows);
         self.applied.configuration = configuration;
         self.configuration_changed = true;
@@ -336,7 +336,7 @@ impl StateMachine {
         if self.entries == 0 {
             return Ok(Vec::new());
         }
-        failpoint::point!("commitBeforePreCommitHook");
+        support::failpoint::point!("commitBeforePreCommitHook");
         self.applied
             .store_changed(self.writer.batch(), self.term_changed, self.configuration_changed);
         let revision = self.writer.revision();
@@ -353,15 +353,15 @@ impl StateMachine {
                 None => self.writer.batch().delete(ColumnFamily::Meta, key),
             }
         }
-        failpoint::point!("commitAfterPreCommitHook");
-        failpoint::point!("beforeCommit");
+        support::failpoint::point!("commitAfterPreCommitHook");
+        support::failpoint::point!("beforeCommit");
         let changes = self.writer.commit().map_err(Error::Keys)?;
-        failpoint::point!("afterCommit");
+        support::failpoint::point!("afterCommit");
         self.entries = 0;
         self.auth_bytes = 0;
         self.term_changed = false;
         self.configuration_changed = false;
-        failpoint::point!("applyBeforePublish");
+        support::failpoint::point!("applyBeforePublish");
         if let Some(terms) = terms {
             self.state.terms.store(Arc::new(terms));
         }

@@ -21,7 +21,7 @@ pub fn main(engines: Engines, watch_memory: fn()) -> ExitCode {
 
 fn run_command(engines: Engines, watch_memory: fn()) -> ExitCode {
     #[cfg(feature = "failpoints")]
-    failpoint::start();
+    support::failpoint::start();
     let args = match command_line::arguments(std::env::args_os().skip(1)) {
         Ok(args) => args,
         Err(error) => return error.report(),

@@ -12,6 +12,7 @@ mod unsafe_allow;
 pub mod varint;
 pub mod quoting;
 pub mod seeded_bugs;
+pub mod failpoint;
 
 pub use backoff::Backoff;
 pub use random::{SplitMix64, mix};

@@ -348,7 +348,7 @@ impl WatchStream {
 
     /// Completes the header of a response. The revision is the hub's, even if it is 0.
     fn complete(&mut self, mut response: watch::Response) -> watch::Response {
-        failpoint::point!("beforeSendWatchResponse");
+        support::failpoint::point!("beforeSendWatchResponse");
         let message = &mut response.message;
         let revision = message.header.take().map_or(0, |header| header.revision);
         message.header = Some(pb::ResponseHeader {

@@ -179,7 +179,7 @@ impl Pass {
         let retained = self.retained.clone();
         let keep: KeyFilter =
             Arc::new(move |key| RevisionKey::decode(key).is_none_or(|at| retained.contains(at)));
-        failpoint::point!("storeBeforePurge");
+        support::failpoint::point!("storeBeforePurge");
         let purged = engine.try_purge(
             ColumnFamily::Log,
             &rewrite.keys,

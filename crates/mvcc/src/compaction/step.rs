@@ -121,7 +121,7 @@ impl Store {
     fn remove(&self, task: Task, garbage: GarbageBatch) -> Result<Progress> {
         let (mut batch, next, removed) = (garbage.batch, garbage.next, garbage.removed);
         let mut state = self.shared.state.lock();
-        failpoint::point!("compactAfterAcquiredBatchTxLock");
+        support::failpoint::point!("compactAfterAcquiredBatchTxLock");
         if state.epoch != task.epoch || state.spilled > 0 {
             return Ok(Progress::More { removed: 0 });
         }
@@ -151,9 +151,9 @@ impl Store {
         };
         batch.put(ColumnFamily::Meta, COMPACTION_PROGRESS_KEY, compaction.encode());
         state.floor.save(&state.meta, &compaction, &mut batch);
-        failpoint::point!(if next.is_some() => "compactBeforeCommitBatch", "compactBeforeSetFinishedCompact");
+        support::failpoint::point!(if next.is_some() => "compactBeforeCommitBatch", "compactBeforeSetFinishedCompact");
         state.backend.write(batch)?;
-        failpoint::point!(if next.is_some() => "compactAfterCommitBatch", "compactAfterSetFinishedCompact");
+        support::failpoint::point!(if next.is_some() => "compactAfterCommitBatch", "compactAfterSetFinishedCompact");
         state.compaction = compaction;
         state.removed += removed;
         self.shared.update_stats(&state);

@@ -208,10 +208,10 @@ impl Writer {
         if revision > self.meta.revision {
             return Err(Rejection::FutureRevision.into());
         }
-        failpoint::point!("compactBeforeCommitScheduledCompact");
+        support::failpoint::point!("compactBeforeCommitScheduledCompact");
         self.meta.previous = self.meta.compacted;
         self.meta.compacted = revision;
-        failpoint::point!("compactAfterCommitScheduledCompact");
+        support::failpoint::point!("compactAfterCommitScheduledCompact");
         Ok(())
     }
 
@@ -317,9 +317,9 @@ impl Writer {
         }
         self.record_counts();
 
-        failpoint::point!("beforeStartDBTxn");
+        support::failpoint::point!("beforeStartDBTxn");
         let mut state = self.shared.state.lock();
-        failpoint::point!("afterStartDBTxn");
+        support::failpoint::point!("afterStartDBTxn");
         let mut meta = self.meta;
         let in_use = meta.written.saturating_sub(state.compaction.reclaimed);
         meta.allocated = state.meta.allocated.max(in_use);
@@ -331,11 +331,11 @@ impl Writer {
         if self.floor != state.floor || meta.compacted != state.meta.compacted {
             self.floor.save(&meta, &state.compaction, &mut batch);
         }
-        failpoint::point!("storeBeforeWrite");
+        support::failpoint::point!("storeBeforeWrite");
         // Only the newest row of each key, in key order, which is the fastest for an LSM tree to ingest.
         state.backend.commit(batch, self.overlay.rows())?;
         state.spilled = 0;
-        failpoint::point!("storeAfterWrite");
+        support::failpoint::point!("storeAfterWrite");
         if let Some(starts) = &state.usage_starts {
             let counted = self.usage.as_ref().map(|(_, request)| request);
             if counted.is_none_or(|counted| !Arc::ptr_eq(counted, starts)) {
@@ -373,10 +373,10 @@ impl Writer {
         (state.meta, state.floor) = (meta, self.floor);
         state.live.change += std::mem::take(&mut self.live_change);
         if has_written {
-            failpoint::point!("beforeWritebackBuf");
+            support::failpoint::point!("beforeWritebackBuf");
         }
         self.shared.view.store(view);
-        failpoint::point!("afterWritebackBuf");
+        support::failpoint::point!("afterWritebackBuf");
         self.shared.update_stats(&state);
         drop(state);
 

@@ -159,7 +159,7 @@ impl EffectRunner {
             members,
         } = effects;
         let node = &self.node;
-        failpoint::point!("watchBeforePublish");
+        support::failpoint::point!("watchBeforePublish");
         node.metrics.add_apply_stats(stats);
         if let Some(members) = members {
             self.announce(members);
@@ -171,13 +171,13 @@ impl EffectRunner {
             // Its entry is small, but would take long to replay.
             node.wakeups.flush.request();
         }
-        failpoint::point!("watchAfterPublish");
+        support::failpoint::point!("watchAfterPublish");
         node.applied_index.advance(applied.0);
         for (caller, result) in responses.drain(..) {
             self.completions
                 .add(caller.queue, Completion::Applied(caller.waiter, result));
         }
-        failpoint::point!("applyBeforeAnswer");
+        support::failpoint::point!("applyBeforeAnswer");
         self.completions.push_all();
         if raise_no_space {
             node.request_no_space_alarm();
@@ -267,7 +267,7 @@ impl EffectRunner {
     /// Reports the members to the connections and to the tasks that depend on them.
     pub fn announce(&self, members: MemberList) {
         let node = &self.node;
-        failpoint::point!("memberBeforeAnnounce");
+        support::failpoint::point!("memberBeforeAnnounce");
         node.resources.peers.members_changed(&members.members);
         node.notifiers.versions.notify_one();
         node.notifiers.members.notify_waiters();

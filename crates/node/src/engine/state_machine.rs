@@ -505,11 +505,11 @@ impl StateMachine for NodeStateMachine {
     #[seeded_bug(SeededBug::WatchNotRestored, self.node.hub.on_snapshot_installed() => ())]
     fn install(&mut self, dir: &Path, snapshot: &AppliedPosition) -> Result<(), MachineError> {
         let staged = self.data_dir.stage_snapshot(dir)?;
-        failpoint::point!("applyBeforeOpenSnapshot");
+        support::failpoint::point!("applyBeforeOpenSnapshot");
         let backend = (self.node.resources.open_store)(&staged)?;
         // Same text as in etcd, here and in the engine, so that operators find it.
         tracing::info!(index = snapshot.index, "applySnapshot: opened snapshot backend");
-        failpoint::point!("applyAfterOpenSnapshot");
+        support::failpoint::point!("applyAfterOpenSnapshot");
         let found = apply::ConsistentIndex::load(backend.snapshot()?.as_ref())?;
         if (found.index.0, found.term.0) != (snapshot.index, snapshot.term) {
             return Err(format!(
@@ -519,9 +519,9 @@ impl StateMachine for NodeStateMachine {
             .into());
         }
         let old = self.data_dir.activate(&staged)?;
-        failpoint::point!("applyBeforeRestore");
+        support::failpoint::point!("applyBeforeRestore");
         self.machine.restore(self.node.store.held.wrap(backend.clone()))?;
-        failpoint::point!("applyAfterRestore");
+        support::failpoint::point!("applyAfterRestore");
         self.node.ledger.lock().snapshot_installed();
         self.node.store.replace(backend, old);
         self.node.store.set_durable(snapshot.index);

@@ -69,12 +69,12 @@ pub(crate) fn defragment(node: &Shared) -> mvcc::Result<()> {
 }
 
 fn try_defragment(node: &Shared) -> mvcc::Result<()> {
-    failpoint::point!("defragOpenFileError" => |text| return Err(storage::Error::Engine(text).into()));
-    failpoint::point!("defragBeforeCopy");
-    failpoint::point!("defragdbFail" => |text| return Err(storage::Error::Engine(text).into()));
+    support::failpoint::point!("defragOpenFileError" => |text| return Err(storage::Error::Engine(text).into()));
+    support::failpoint::point!("defragBeforeCopy");
+    support::failpoint::point!("defragdbFail" => |text| return Err(storage::Error::Engine(text).into()));
     purge(node)?;
     node.store.backend().defragment()?;
-    failpoint::point!("defragBeforeRename");
+    support::failpoint::point!("defragBeforeRename");
     node.state.store.reset_allocated_size()?;
     // No log entry would repeat that after a crash.
     Ok(node.store.flush(node.applied_index.get())?)

@@ -124,7 +124,7 @@ impl LeaseExpiry {
             }
             Ok(false) | Err(TryRecvError::Closed) => return false,
         }
-        failpoint::point!("leaseBeforePromote");
+        support::failpoint::point!("leaseBeforePromote");
         let grace = node.options.election_timeout;
         node.state.lessor.lock().promote_in(term, node.clock.now(), grace);
         self.state.request_checkpoint();
@@ -194,7 +194,7 @@ impl LeaseExpiry {
             .collect();
         // If this thread is paused here, the next leader may renew the leases: the commands must not be forwarded to
         // it.
-        failpoint::point!("leaseBeforeRevoke");
+        support::failpoint::point!("leaseBeforeRevoke");
         if let Err(error) = voter.submit_as_leader(pending.term, requests) {
             tracing::warn!(%error, leases = expired_count, "failed to revoke expired leases; will retry");
         }

@@ -209,7 +209,7 @@ impl Leases<'_> {
     pub async fn renew_as_leader(self, ids: &[LeaseId]) -> Result<Vec<i64>> {
         let term = self.node.engine.term();
         self.confirm_leadership(ids).await?;
-        failpoint::point_async!("beforeCheckpointInLeaseRenew");
+        support::failpoint::point_async!("beforeCheckpointInLeaseRenew");
         let ids = self
             .state
             .revocations

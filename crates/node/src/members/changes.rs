@@ -182,12 +182,12 @@ impl Members<'_> {
         let proposal = encode(pending.id);
         let started = self.node.clock.now();
         let engine = &self.node.engine;
-        failpoint::point!("memberBeforePropose");
+        support::failpoint::point!("memberBeforePropose");
         engine
             .propose_conf_change(proposal)
             .map_err(crate::error::to_rejection)?;
         self.node.await_response(&mut pending, started).await?;
-        failpoint::point!("memberAfterChange");
+        support::failpoint::point!("memberAfterChange");
         Ok(())
     }
 

@@ -90,9 +90,9 @@ impl DataDir {
         if next.exists() {
             fs::remove_dir_all(&next)?;
         }
-        failpoint::point!("storeBeforeStage");
+        support::failpoint::point!("storeBeforeStage");
         link_tree(received, &next)?;
-        failpoint::point!("storeAfterStage");
+        support::failpoint::point!("storeAfterStage");
         sync_dir(&self.member)?;
         Ok(next)
     }
@@ -183,9 +183,9 @@ impl DataDir {
             }
             linked => linked?,
         }
-        failpoint::point!("storeBeforeSwitch");
+        support::failpoint::point!("storeBeforeSwitch");
         fs::rename(&new, self.member.join(member_dir::STORE))?;
-        failpoint::point!("storeAfterSwitch");
+        support::failpoint::point!("storeAfterSwitch");
         sync_dir(&self.member)
     }
 }

@@ -100,9 +100,9 @@ impl ActiveStore {
         let applied = LogIndex(self.held.written(applied.0));
         let backend = self.backend();
         self.unflushed_bytes.store(0, Ordering::Relaxed);
-        failpoint::point!("flushBefore");
+        support::failpoint::point!("flushBefore");
         backend.flush()?;
-        failpoint::point!("flushAfter");
+        support::failpoint::point!("flushAfter");
         if Arc::ptr_eq(&backend, &self.backend()) {
             self.durable_index.fetch_max(applied.0, Ordering::AcqRel);
         }
@@ -120,7 +120,7 @@ impl ActiveStore {
             if now < unused_since + REMOVAL_DELAY {
                 return true;
             }
-            failpoint::point!("storeBeforeRetired");
+            support::failpoint::point!("storeBeforeRetired");
             if let Err(error) = std::fs::remove_dir_all(&store.files) {
                 tracing::warn!(path = %store.files.display(), %error, "failed to remove the files of a replaced store; the next start removes them");
             }

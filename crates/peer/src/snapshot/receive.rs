@@ -217,11 +217,11 @@ async fn run(
         .inbox
         .get()
         .ok_or_else(|| Status::unavailable("raft is not started yet"))?;
-    failpoint::point!("snapshotBeforeFinish");
+    support::failpoint::point!("snapshotBeforeFinish");
     let finished = tokio::task::spawn_blocking(move || partial.finish()).await;
     let finished = finished.map_err(io::Error::other).flatten();
     let (message, dir) = finished.map_err(|error| PartError::Io(error).into_status())?;
-    failpoint::point!("snapshotAfterReceive");
+    support::failpoint::point!("snapshotAfterReceive");
     let dir = verify(inbox.clone(), sender.member, dir).await?;
     inbox
         .install_snapshot(message, dir)
@@ -354,7 +354,7 @@ impl Partial {
             Some(handle) => handle,
             none => none.insert(self.dir.create(&file.name).map_err(PartError::Io)?),
         };
-        failpoint::point!("snapshotBeforePart");
+        support::failpoint::point!("snapshotBeforePart");
         handle.write_all(&data.data).map_err(PartError::Io)?;
         self.offset += bytes;
         self.crc = crc32c::crc32c_append(self.crc, &data.data);
@@ -365,7 +365,7 @@ impl Partial {
                     file.name
                 )));
             }
-            failpoint::point!("snapshotBeforeFileSync");
+            support::failpoint::point!("snapshotBeforeFileSync");
             if let Some(complete) = self.handle.take() {
                 self.sync.begin(complete).map_err(PartError::Io)?;
             }

@@ -53,13 +53,13 @@ pub(crate) async fn send(
         return;
     };
     tracing::info!(peer = %id, index = checkpoint.index(), "sending database snapshot");
-    failpoint::point!("snapshotBeforeSend");
+    support::failpoint::point!("snapshotBeforeSend");
     let (metrics, began) = (shared.metrics.sending(id), Instant::now());
     match transfer(&shared, &peer, message, checkpoint.path()).await {
         Ok(bytes) => {
             metrics.done();
             tracing::info!(peer = %id, index = checkpoint.index(), bytes, "sent database snapshot");
-            failpoint::point!("snapshotAfterSend");
+            support::failpoint::point!("snapshotAfterSend");
             shared.report_snapshot(id, true);
         }
         Err(Failure { reason, is_unsaved }) => {

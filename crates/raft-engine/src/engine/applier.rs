@@ -246,7 +246,7 @@ impl Applier {
             _ => None,
         };
         let began = self.shared.now();
-        failpoint::point!("applyBeforeGroup");
+        support::failpoint::point!("applyBeforeGroup");
         let durable = self.shared.log_durable.load(Ordering::Acquire);
         self.release_writes(durable)?;
         if index > durable {
@@ -283,7 +283,7 @@ impl Applier {
             }
             (Some(change), ConfChangeResult::Rejected, _) => Some((change, ConfChangeResult::Rejected)),
         };
-        failpoint::point!("applyAfterGroup");
+        support::failpoint::point!("applyAfterGroup");
         self.applied = index;
         self.shared.applied.store(index, Ordering::Release);
         let ended = self.shared.now();
@@ -372,7 +372,7 @@ impl Applier {
         self.deferred = None;
         self.shared.options.observer.installing_snapshot(true);
         let files = super::log_writer::snapshot_install_dir(&self.shared.options.snapshot_dir, index, term);
-        failpoint::point!("applyBeforeInstall");
+        support::failpoint::point!("applyBeforeInstall");
         install(&mut *self.machine, &files, &applied).map_err(Fault::Machine)?;
         self.shared.options.observer.installing_snapshot(false);
         tracing::info!(index, term, "applied snapshot");
@@ -402,7 +402,7 @@ impl Applier {
             .snapshot_dir
             .join(format!("send-{token:016x}"));
         let began = self.shared.now();
-        failpoint::point!("snapshotBeforeCheckpoint");
+        support::failpoint::point!("snapshotBeforeCheckpoint");
         if let Err(error) = self.machine.checkpoint(&path) {
             // A full disk, for example, must not stop a leader. The follower waits until a later attempt succeeds.
             tracing::error!(
@@ -420,7 +420,7 @@ impl Applier {
             .options
             .observer
             .notice(Notice::SnapshotCreated(applied.index));
-        failpoint::point!("snapshotAfterCheckpoint");
+        support::failpoint::point!("snapshotAfterCheckpoint");
         let bytes = directory::size(&path);
         let checkpoint = Checkpoint::new(path, applied.index, applied.term);
         *self.pending_checkpoint.lock() = Some((token, checkpoint, bytes));
@@ -443,7 +443,7 @@ pub(crate) fn install(
     if actual != *applied {
         return Err(format!("after installing a snapshot of {applied:?} the state is at {actual:?}").into());
     }
-    failpoint::point!("applyAfterInstall");
+    support::failpoint::point!("applyAfterInstall");
     directory::remove(files)?;
     Ok(())
 }

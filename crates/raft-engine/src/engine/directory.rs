@@ -8,9 +8,9 @@ use support::fs::sync_parent;
 /// Moves `from` to `to` on the same file system, durably. Replaces an existing `to`.
 pub(crate) fn replace(from: &Path, to: &Path) -> io::Result<()> {
     remove(to)?;
-    failpoint::point!("snapshotBeforeMoved");
+    support::failpoint::point!("snapshotBeforeMoved");
     fs::rename(from, to)?;
-    failpoint::point!("snapshotAfterMoved");
+    support::failpoint::point!("snapshotAfterMoved");
     sync_parent(from)?;
     sync_parent(to)
 }

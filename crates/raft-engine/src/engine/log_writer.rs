@@ -32,7 +32,7 @@ pub(crate) fn turn(shared: &Shared, wal: &mut Wal, jobs: Vec<WriteJob>) -> Resul
     }
     shared.log_time.stop();
     if let Some(number) = outcome.map_err(Fault::Log)? {
-        failpoint::point!("raftBeforePersisted");
+        support::failpoint::point!("raftBeforePersisted");
         shared.events.persisted(number);
     }
     Ok(())
@@ -69,10 +69,10 @@ fn write(shared: &Shared, wal: &mut Wal, jobs: Vec<WriteJob>) -> Result<Option<u
             // The store was older than the log at the start.
             WriteJob::SaveSnapshotMarker(applied) if applied.index < wal.marker().index => {}
             WriteJob::SaveSnapshotMarker(applied) => {
-                failpoint::point!("raftBeforeMark");
+                support::failpoint::point!("raftBeforeMark");
                 durable = group.flush(shared, wal)?.or(durable);
                 wal.save_snapshot_marker(marker(&applied))?;
-                failpoint::point!("raftAfterMark");
+                support::failpoint::point!("raftAfterMark");
             }
             WriteJob::TrimRetained => wal.trim_retained()?,
             WriteJob::Release(index) => {
@@ -106,7 +106,7 @@ impl WriteGroup {
             must_sync,
             number,
         } = std::mem::take(self);
-        failpoint::point!("raftBeforeSave");
+        support::failpoint::point!("raftBeforeSave");
         if entries.is_empty() && hard_state.is_none() {
             return Ok(None);
         }
@@ -122,7 +122,7 @@ impl WriteGroup {
         if must_sync {
             wal.sync()?;
         }
-        failpoint::point!("raftAfterSave");
+        support::failpoint::point!("raftAfterSave");
         let sync = must_sync.then(|| shared.now() - written);
         shared.options.observer.log_written(&LogWrite {
             bytes,
@@ -160,16 +160,16 @@ fn reset(
     files: Option<PathBuf>,
 ) -> Result<(), MachineError> {
     let files = files.ok_or("a snapshot without files")?;
-    failpoint::point!("raftBeforeSaveSnap");
+    support::failpoint::point!("raftBeforeSaveSnap");
     let install_dir = snapshot_install_dir(&shared.options.snapshot_dir, applied.index, applied.term);
     if files != install_dir {
         directory::replace(&files, &install_dir)?;
     }
-    failpoint::point!("raftAfterSaveSnap");
-    failpoint::point!("raftBeforeApplySnap");
+    support::failpoint::point!("raftAfterSaveSnap");
+    support::failpoint::point!("raftBeforeApplySnap");
     wal.reset_to_snapshot(marker(applied), &hard_state.encode())?;
-    failpoint::point!("raftAfterApplySnap");
-    failpoint::point!("raftAfterWALRelease");
+    support::failpoint::point!("raftAfterApplySnap");
+    support::failpoint::point!("raftAfterWALRelease");
     Ok(())
 }
 

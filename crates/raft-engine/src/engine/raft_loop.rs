@@ -120,7 +120,7 @@ impl RaftLoop {
     /// Processes queued events and a due tick, then executes the resulting effects.
     pub fn turn(&mut self, batch: EventBatch) -> Result<(), Fault> {
         let time = self.shared.now();
-        failpoint::point!("raftBeforeTurn");
+        support::failpoint::point!("raftBeforeTurn");
         let saves_round_trips = self.shared.saves_round_trips.load(Ordering::Relaxed);
         self.core
             .begin_turn(time.saturating_duration_since(self.started), saves_round_trips);
@@ -134,7 +134,7 @@ impl RaftLoop {
             self.tick(time)?;
         }
         self.execute_all()?;
-        failpoint::point!("raftAfterTurn");
+        support::failpoint::point!("raftAfterTurn");
         self.shared
             .events
             .set_waits_for_applied(self.core.waits_for_applied());
@@ -191,7 +191,7 @@ impl RaftLoop {
             workers::wake(&shared);
         }
         // etcd passes this point with each heartbeat, so its tests expect it to stall an idle member too.
-        failpoint::if_set!("raftBeforeSave" => workers::add(&shared, Worker::Log, Start::Wake));
+        support::failpoint::if_set!("raftBeforeSave" => workers::add(&shared, Worker::Log, Start::Wake));
         self.release_log();
         self.follow_retention();
         let priority = shared.priority.load(Ordering::Relaxed);
@@ -459,10 +459,10 @@ impl RaftLoop {
             observer.committed(committed);
         }
 
-        failpoint::point!(if self.core.status().role == crate::Role::Leader => "raftBeforeLeaderSend", "raftBeforeFollowerSend");
+        support::failpoint::point!(if self.core.status().role == crate::Role::Leader => "raftBeforeLeaderSend", "raftBeforeFollowerSend");
         self.send(effects.messages, effects.snapshots)?;
 
-        failpoint::point!("raftAfterSend");
+        support::failpoint::point!("raftAfterSend");
         if let Some(write) = effects
             .write
             .and_then(|write| self.defer_commit_only_write(write))
@@ -477,7 +477,7 @@ impl RaftLoop {
         if let Some(install) = effects.install {
             self.queue_apply(ApplyJob::Install(install));
         }
-        failpoint::point!("raftBeforeCommitted");
+        support::failpoint::point!("raftBeforeCommitted");
         if let Some(last) = effects.committed.last() {
             self.handed_out = last.index;
             self.queue_apply(ApplyJob::Entries(effects.committed));

@@ -85,7 +85,7 @@ impl Repair {
     /// Runs the steps that need no other member. Returns the store that is needed next, or `None` at the end.
     pub fn advance(&mut self) -> Result<Option<Request>> {
         loop {
-            failpoint::point!("repairBeforePhase");
+            support::failpoint::point!("repairBeforePhase");
             let done = match self.record.phase {
                 Phase::Fetch => return self.request().map(Some),
                 Phase::SetAside => self.set_aside(),

@@ -51,7 +51,7 @@ impl SegmentHeader<'_> {
         pad(&mut encoder, preallocated.bytes);
 
         let name = segment::name(self.sequence, self.index);
-        failpoint::point!("walBeforeHead");
+        support::failpoint::point!("walBeforeHead");
         preallocated
             .file
             .write_at(&encoder.buf, 0)
@@ -64,10 +64,10 @@ impl SegmentHeader<'_> {
             file: preallocated.file.clone(),
         };
         sync_file(&segment)?;
-        failpoint::point!("walAfterHead");
+        support::failpoint::point!("walAfterHead");
         dir.rename(&preallocated.name, &segment.name)
             .map_err(Error::during("rename", &preallocated.name))?;
-        failpoint::point!("walAfterHeadNamed");
+        support::failpoint::point!("walAfterHeadNamed");
         sync_dir(dir)?;
         encoder.buf.clear();
         encoder.start = frames;

@@ -226,7 +226,7 @@ impl Shared {
         let name = self.new_name();
         let file = self.dir.create(&name).map_err(Error::during("create", &name))?;
         let filled = self.preallocate(&*file, bytes, step);
-        failpoint::point!("walAfterSpareFilled");
+        support::failpoint::point!("walAfterSpareFilled");
         match filled {
             Ok(bytes) => Ok(PreallocatedFile {
                 name,
@@ -299,7 +299,7 @@ impl Shared {
                 }
             };
             let bytes = file.size().map_err(Error::during("measure", &old_name))?;
-            failpoint::point!("walBeforeSegmentGone");
+            support::failpoint::point!("walBeforeSegmentGone");
             if is_ours && (shortest..=self.full_bytes.min(room)).contains(&bytes) {
                 room -= bytes;
                 // Large writes and reads leave large folios, and each later sync would count a whole one as written.
@@ -320,11 +320,11 @@ impl Shared {
                     .map_err(Error::during("remove", &old_name))?;
             }
         }
-        failpoint::point!("walAfterSegmentsGone");
+        support::failpoint::point!("walAfterSegmentsGone");
         // The old name must be removed durably before the file is written again. Otherwise a crash could restore the
         // old segment with the contents of the new one.
         sync_dir(&*self.dir)?;
-        failpoint::point!("walAfterReuse");
+        support::failpoint::point!("walAfterReuse");
         self.work.lock().ready.extend(recycled_files);
         Ok(())
     }

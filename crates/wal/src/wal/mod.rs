@@ -256,12 +256,12 @@ impl Wal {
         self.fail_stop(|wal| {
             let encoded = marker.encode();
             wal.make_room(encoded.len() as u64 + FRAME_BYTES_MAX)?;
-            failpoint::point!("walBeforeMarker");
+            support::failpoint::point!("walBeforeMarker");
             wal.encoder.push(RecordType::Marker, &encoded, &[]);
             wal.write_out()?;
             wal.sync_tail()
         })?;
-        failpoint::point!("walAfterMarker");
+        support::failpoint::point!("walAfterMarker");
         self.marker = marker;
         Ok(())
     }
@@ -277,13 +277,13 @@ impl Wal {
             return Err(Error::OutOfOrder(reason));
         }
         self.fail_stop(|wal| {
-            failpoint::point!("walBeforeReset");
+            support::failpoint::point!("walBeforeReset");
             wal.sync_tail()?;
             wal.hard_state = hard_state.to_vec();
             (wal.last_term, wal.last_index) = (marker.term, marker.index);
             wal.marker = marker;
             wal.rotate(0)?;
-            failpoint::point!("walAfterReset");
+            support::failpoint::point!("walAfterReset");
             wal.index.write().reset(wal.marker.index);
             let released = wal.release_segments(u64::MAX)?;
             wal.debug_check();
@@ -294,7 +294,7 @@ impl Wal {
     /// Releases segments that hold only entries up to `index` and up to the newest marker.
     pub fn release(&mut self, index: u64) -> Result<()> {
         self.fail_stop(|wal| {
-            failpoint::point!("walBeforeRelease");
+            support::failpoint::point!("walBeforeRelease");
             let released = wal.release_segments(index.min(wal.marker.index))?;
             let first = wal.first_index();
             // A restart needs these entries, and their files are about to be overwritten.
@@ -450,10 +450,10 @@ impl Wal {
             "records for {} are too large for one segment",
             self.tail.name
         );
-        failpoint::point!("walBeforeWrite");
+        support::failpoint::point!("walBeforeWrite");
         let written = self.tail.file.write_at(&encoder.buf, encoder.start);
         written.map_err(Error::during("write to", &self.tail.name))?;
-        failpoint::point!("walAfterWrite");
+        support::failpoint::point!("walAfterWrite");
         encoder.start += frames as u64;
         encoder.buf.clear();
         // Do not keep the memory of one group with very large values.
@@ -474,11 +474,11 @@ impl Wal {
     #[seeded_bug(SeededBug::SyncErrorIgnored, sync_file(&self.tail)? => sync_file(&self.tail))]
     fn sync_tail(&mut self) -> Result<()> {
         if self.encoder.synced != self.encoder.start {
-            failpoint::point!("walBeforeSync");
+            support::failpoint::point!("walBeforeSync");
             sync_file(&self.tail)?;
             self.encoder.synced = self.encoder.start;
             self.stats.syncs += 1;
-            failpoint::point!("walAfterSync");
+            support::failpoint::point!("walAfterSync");
             self.record_sync()?;
         }
         Ok(())
@@ -510,7 +510,7 @@ impl Wal {
     /// Syncs the tail and continues in a new segment, if possible with space for `bytes`.
     fn rotate(&mut self, bytes: u64) -> Result<()> {
         self.sync_tail()?;
-        failpoint::point!("walBeforeRotate");
+        support::failpoint::point!("walBeforeRotate");
         let preallocated = self
             .segment_pool
             .take(self.next_bytes().max(bytes.min(self.segment_bytes)))?;
@@ -532,7 +532,7 @@ impl Wal {
         self.encoder = encoder;
         self.stats.rotations += 1;
         self.stats.recycled += u64::from(preallocated.recycled);
-        failpoint::point!("walAfterRotate");
+        support::failpoint::point!("walAfterRotate");
         self.record_sync()
     }
 }

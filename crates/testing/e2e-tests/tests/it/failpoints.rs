@@ -19,7 +19,7 @@ fn binary() -> OsString {
 }
 
 fn names() -> Vec<&'static str> {
-    let names = include_str!("../../../../failpoint/src/points.rs").lines();
+    let names = include_str!("../../../../support/src/failpoint/points.rs").lines();
     let names: Vec<&str> = names
         .filter_map(|line| line.trim().strip_prefix('"')?.strip_suffix("\","))
         .collect();

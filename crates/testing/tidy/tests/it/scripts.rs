@@ -175,10 +175,8 @@ fn releases_have_no_features_for_tests() {
     let tree = "cargo tree --offline --locked -p server -p ctl -p utl --edges normal --prefix none --format '{p} [{f}]'";
     let (success, text) = bash(cache.path(), tree);
     assert!(success, "{text}");
-    for name in ["failpoint ", "seeded-bugs "] {
-        let line = text.lines().find(|line| line.starts_with(name));
-        assert!(line.is_some_and(|line| line.contains(" []")), "{name}: {line:?}");
-    }
+    let line = text.lines().find(|line| line.starts_with("support "));
+    assert!(line.is_some_and(|line| line.contains(" []")), "{line:?}");
     for file in ["scripts/release", "scripts/image", "Dockerfile"] {
         let text = crate::read(Path::new(file)).expect(file);
         assert!(

@@ -6,42 +6,46 @@
 //! GOFAIL_FAILPOINTS='raftBeforeSave=panic'    set from the start
 //! ```
 //!
-//! Exists only in builds with the feature `on`; in others [`point!`] expands to nothing and this crate is empty. Names
-//! are etcd's where etcd has the same step. Depends on no other crate of the workspace.
+//! Exists only in builds with the feature `failpoints`. In others, [`point!`] expands to nothing. Names are etcd's where etcd has
+//! the same step.
 
-#[cfg(feature = "on")]
+#[cfg(feature = "failpoints")]
 mod http;
-#[cfg(feature = "on")]
+#[cfg(feature = "failpoints")]
 mod points;
-#[cfg(feature = "on")]
+#[cfg(feature = "failpoints")]
 mod term;
 
-#[cfg(feature = "on")]
+#[cfg(feature = "failpoints")]
 pub use points::{evaluate, is_set, start, sync};
+#[doc(inline)]
+pub use crate::{if_set, point, point_async};
 
 /// A failpoint: sleeps, panics or continues, depending on its setting. With `=> |text| …`, the setting `return("text")`
 /// runs the block, which returns from the function. With `if`, a condition selects one of two names.
-#[cfg(feature = "on")]
+#[cfg(feature = "failpoints")]
+#[doc(hidden)]
 #[macro_export]
 macro_rules! point {
     ($name:literal) => {{
-        $crate::sync($name);
+        $crate::failpoint::sync($name);
     }};
     (if $condition:expr => $name:literal, $other:literal) => {{
         match $condition {
-            true => $crate::sync($name),
-            false => $crate::sync($other),
+            true => $crate::failpoint::sync($name),
+            false => $crate::failpoint::sync($other),
         };
     }};
     ($name:literal => |$text:ident| $block:expr) => {
-        if let Some($text) = $crate::sync($name) {
+        if let Some($text) = $crate::failpoint::sync($name) {
             $block
         }
     };
 }
 
 /// A failpoint, which expands to nothing in this build.
-#[cfg(not(feature = "on"))]
+#[cfg(not(feature = "failpoints"))]
+#[doc(hidden)]
 #[macro_export]
 macro_rules! point {
     ($name:literal) => {{}};
@@ -50,36 +54,40 @@ macro_rules! point {
 }
 
 /// Like [`point!`], for async functions: suspends only the task. The calling crate must depend on tokio.
-#[cfg(feature = "on")]
+#[cfg(feature = "failpoints")]
+#[doc(hidden)]
 #[macro_export]
 macro_rules! point_async {
     ($name:literal) => {
-        if let Some(pause) = $crate::evaluate($name).pause {
+        if let Some(pause) = $crate::failpoint::evaluate($name).pause {
             tokio::time::sleep(pause).await;
         }
     };
 }
 
 /// An async failpoint, which expands to nothing in this build.
-#[cfg(not(feature = "on"))]
+#[cfg(not(feature = "failpoints"))]
+#[doc(hidden)]
 #[macro_export]
 macro_rules! point_async {
     ($name:literal) => {{}};
 }
 
 /// Evaluates the expression if a test has set this failpoint.
-#[cfg(feature = "on")]
+#[cfg(feature = "failpoints")]
+#[doc(hidden)]
 #[macro_export]
 macro_rules! if_set {
     ($name:literal => $then:expr) => {
-        if $crate::is_set($name) {
+        if $crate::failpoint::is_set($name) {
             $then
         }
     };
 }
 
 /// Expands to nothing in this build.
-#[cfg(not(feature = "on"))]
+#[cfg(not(feature = "failpoints"))]
+#[doc(hidden)]
 #[macro_export]
 macro_rules! if_set {
     ($name:literal => $then:expr) => {{}};

@@ -1,7 +1,7 @@
 //! All failpoints and their settings.
 
-use crate::http;
-use crate::term::{Action, Terms};
+use crate::failpoint::http;
+use crate::failpoint::term::{Action, Terms};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};

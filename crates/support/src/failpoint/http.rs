@@ -1,6 +1,6 @@
 //! gofail's HTTP interface: `GET /`, and `GET`, `PUT`, `DELETE` of a failpoint.
 
-use crate::points;
+use crate::failpoint::points;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
@@ -116,8 +116,8 @@ mod tests {
                 .1
                 .contains("defragBeforeCopy=1*return(\"x\")\n")
         );
-        assert_eq!(crate::sync(name), Some("x".into()));
-        assert_eq!(crate::sync(name), None);
+        assert_eq!(crate::failpoint::sync(name), Some("x".into()));
+        assert_eq!(crate::failpoint::sync(name), None);
         assert_eq!(respond("GET", "/defragBeforeCopy/count", "").1, "2");
         assert_eq!(respond("DELETE", "/defragBeforeCopy", "").0, 204);
         assert_eq!(respond("DELETE", "/defragBeforeCopy", "").0, 400);
