@@ -7,7 +7,7 @@ use crate::leased_version::LeasedVersion;
 use crate::names::{KEY_BYTES_MAX, Party};
 use crate::origins::Origins;
 use crate::owners::{Entry, LeaseClient, Owners};
-use fair_table::FairQueue;
+use support::fair_table::FairQueue;
 use model::pb::quorate::attribution::v1 as pb;
 use model::pb::quorate::attribution::v1::leased_key::Origin;
 use model::pb::quorate::attribution::v1::leased_key_event::Kind;

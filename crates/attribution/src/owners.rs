@@ -5,7 +5,7 @@
 
 use crate::bugs::LedgerBug;
 use crate::names::{Party, shorten};
-use fair_table::Shares;
+use support::fair_table::Shares;
 use model::LeaseId;
 use model::pb::quorate::attribution::v1 as pb;
 use support::seeded_bugs::seeded_bug;

@@ -1,6 +1,6 @@
 //! Who was rejected, and what for.
 
-use fair_table::Sender;
+use support::fair_table::Sender;
 use support::quoting::Name;
 use std::fmt::{self, Write};
 use std::net::IpAddr;

@@ -1,7 +1,7 @@
 //! The users of recently rejected tokens. A dead token does not name its user, but its client keeps opening new streams
 //! with it.
 
-use fair_table::FairQueue;
+use support::fair_table::FairQueue;
 use parking_lot::Mutex;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 

@@ -1,7 +1,7 @@
 //! Decides which failures get a line in the log, and with it an event.
 
 use crate::client::Client;
-use fair_table::crowding;
+use support::fair_table::crowding;
 use support::quoting::Name;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};

@@ -1,7 +1,7 @@
 //! Counts the failures of each client.
 
 use crate::client::Client;
-use fair_table::crowding;
+use support::fair_table::crowding;
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -4,7 +4,7 @@ use crate::client::{Client, Kind, Port, Rejected, User};
 use crate::dead_tokens::DeadTokens;
 use crate::log_limit::{Detail, LogLimit};
 use crate::recent::RecentClients;
-use fair_table::Sender;
+use support::fair_table::Sender;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::OnceLock;

@@ -13,6 +13,7 @@ pub mod varint;
 pub mod quoting;
 pub mod seeded_bugs;
 pub mod failpoint;
+pub mod fair_table;
 
 pub use backoff::Backoff;
 pub use random::{SplitMix64, mix};

@@ -156,7 +156,7 @@ mod tests {
             events.record(event(time_ms, Kind::Disk, member, true, "aä".repeat(1000)));
         }
         let (user, address) = (Some("billing"), "2001:db8::1".parse().ok());
-        let client = Event::rejected_client(-1, fair_table::Sender { user, address }, "a".repeat(1000));
+        let client = Event::rejected_client(-1, support::fair_table::Sender { user, address }, "a".repeat(1000));
         events.record(client.at(u64::MAX));
         assert!(events.to_file().len() <= Events::FILE_BYTES_MAX);
         let unnamed = events.all().to_vec();

@@ -1,7 +1,7 @@
 //! Events about rejected clients. Only administrators may see them, and anyone can cause them.
 
 use crate::event::{Event, EventList, Topic, event};
-use fair_table::{Sender, crowding};
+use support::fair_table::{Sender, crowding};
 use model::pb::quorate::attribution::v1::RejectedClient;
 use model::pb::quorate::console::v1::ClusterEvent;
 use model::pb::quorate::console::v1::cluster_event::Kind;

@@ -7,7 +7,7 @@
 //! back is disconnected again after five seconds, in case another of its endpoints has a leader by then.
 
 use api::methods::Rpc;
-use fair_table::FairQueue;
+use support::fair_table::FairQueue;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::Instant;

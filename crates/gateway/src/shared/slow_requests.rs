@@ -6,7 +6,7 @@ use api::methods::Rpc;
 use api::status::code_name;
 use bytes::Bytes;
 use console::pb::{SlowRequest, Stage};
-use fair_table::FairQueue;
+use support::fair_table::FairQueue;
 use node::RequestStats;
 use parking_lot::Mutex;
 use std::fmt::Write;

@@ -81,7 +81,7 @@ impl PasswordQueue {
             };
             let (sender, receiver) = oneshot::channel();
             let [subnet, site] = match address {
-                Some(ip) if ip.to_canonical().is_ipv6() => fair_table::networks(ip).map(Some),
+                Some(ip) if ip.to_canonical().is_ipv6() => support::fair_table::networks(ip).map(Some),
                 _ => [address; 2],
             };
             let users = state.waiting.source(site).source(subnet).source(address);

@@ -1,7 +1,7 @@
 //! Finds the entries that belong to a flood, whether it varies names, addresses or both.
 
-use crate::bugs::FairnessBug;
-use support::seeded_bugs::seeded_bug;
+use crate::fair_table::bugs::FairnessBug;
+use crate::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -1,6 +1,6 @@
 //! A model of floods. It knows who has sent each entry, and checks only what the other clients are promised.
 
-use fair_table::{FairQueue, FairnessBug, Sender, crowding};
+use support::fair_table::{FairQueue, FairnessBug, Sender, crowding};
 use std::net::IpAddr;
 use support::SplitMix64;
 

@@ -1,6 +1,6 @@
 //! The latest entries of any number of parties.
 
-use crate::shares::Shares;
+use crate::fair_table::shares::Shares;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A bounded queue. When it is full, it drops the oldest entry of the [dominant](Shares::dominant) party, or the oldest of

@@ -1,7 +1,7 @@
 //! The part of a table that each party uses.
 
-use crate::bugs::FairnessBug;
-use support::seeded_bugs::seeded_bug;
+use crate::fair_table::bugs::FairnessBug;
+use crate::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 
 /// Finds the party that must give way in a full table: the largest one, if it uses more than a quarter.

@@ -1,6 +1,6 @@
 //! Seeded bugs.
 
-support::seeded_bugs::declare! {
+crate::seeded_bugs::declare! {
     /// Bugs that the model of floods must detect.
     pub enum FairnessBug {
         /// A full queue drops its oldest entry, whoever has filled it.
