@@ -131,7 +131,7 @@ mod tests {
             (other_name.into(), UntrustedServer),
             (other.into(), UntrustedServer),
         ] {
-            let text = tls::explain_rejection(io::Error::other(error)).to_string();
+            let text = net::tls::explain_rejection(io::Error::other(error)).to_string();
             assert_eq!(unreachable(&[&text]), Some(expected), "{text}");
             let nested = Error::unavailable(&format!("transport error: {text}"));
             assert_eq!(nested.connection_failure(), Some(expected), "{text}");

@@ -30,7 +30,7 @@ pub struct Listener(gateway::Listener);
 
 impl Listener {
     /// Creates a listener, with TLS if its settings are given.
-    pub fn new(socket: TcpListener, tls: Option<Arc<tls::Server>>, content: Content) -> Listener {
+    pub fn new(socket: TcpListener, tls: Option<Arc<net::tls::Server>>, content: Content) -> Listener {
         let protocols = match content {
             Content::All => AllowedProtocols::All,
             Content::Pages => AllowedProtocols::Metrics,
@@ -103,7 +103,7 @@ pub async fn serve_all(proxy: Arc<Proxy>, listeners: Vec<Listener>, resources: R
 pub async fn serve(
     proxy: Arc<Proxy>,
     listener: TcpListener,
-    tls: Option<Arc<tls::Server>>,
+    tls: Option<Arc<net::tls::Server>>,
     content: Content,
 ) -> Infallible {
     let listeners = vec![Listener::new(listener, tls, content)];
@@ -118,7 +118,7 @@ fn is_call(request: &Request<Body>) -> bool {
 }
 
 /// Performs TLS handshakes. The name in a client's certificate is not a user, because it cannot be passed on.
-struct Handshakes(Arc<tls::Server>);
+struct Handshakes(Arc<net::tls::Server>);
 
 impl Secure for Handshakes {
     fn handshake(&self, socket: Socket) -> Pin<Box<dyn Future<Output = io::Result<TlsConnection>> + Send>> {
@@ -126,9 +126,9 @@ impl Secure for Handshakes {
         let handshake = TlsAcceptor::from(self.0.config()).accept(socket);
         let revocations = self.0.revocations();
         Box::pin(async move {
-            let stream = tls::explain_handshake(handshake).await?;
+            let stream = net::tls::explain_handshake(handshake).await?;
             let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-            let certificate = certificate.and_then(tls::Certificate::parse);
+            let certificate = certificate.and_then(net::tls::Certificate::parse);
             Ok(TlsConnection {
                 stream: Box::new(revocations.guard(stream, |stream| stream.get_ref().1, from)),
                 common_name: None,

@@ -148,7 +148,7 @@ fn log_start(config: &Config) {
     info!(
         "etcd-version" = ETCD_VERSION,
         "quorate-version" = VERSION,
-        "tls-library" = tls::library(),
+        "tls-library" = net::tls::library(),
         name = config.name,
         "data-dir" = %config.data_dir.display(),
         "storage-backend" = config.engine.name(),

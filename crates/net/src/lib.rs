@@ -5,6 +5,7 @@ pub mod http1;
 #[cfg(unix)]
 mod send_queue;
 mod socket_memory;
+pub mod tls;
 
 pub use accept::{accept, recover};
 #[cfg(unix)]

@@ -25,7 +25,7 @@ pub struct Environment {
     pub(crate) headers: Vec<(AsciiMetadataKey, AsciiMetadataValue)>,
     pub(crate) timeout: Duration,
     /// `None` for a connection without TLS.
-    pub(crate) tls: Option<tls::Options>,
+    pub(crate) tls: Option<net::tls::Options>,
     pub(crate) batch_max: Option<usize>,
     pub(crate) interval: Option<Duration>,
     ignored: Vec<String>,
@@ -69,7 +69,7 @@ impl Environment {
         let pair = variables
             .exporter("CLIENT_CERTIFICATE", path)
             .zip(variables.exporter("CLIENT_KEY", path));
-        let client_certificate = pair.map(|(certificate, key)| tls::KeyPairPaths { certificate, key });
+        let client_certificate = pair.map(|(certificate, key)| net::tls::KeyPairPaths { certificate, key });
         let has_tls = trusted_ca.is_some() || client_certificate.is_some();
         variables.exporter("PROTOCOL", |value| (value == "grpc").then_some(()));
         Environment {
@@ -80,10 +80,10 @@ impl Environment {
             timeout: variables
                 .exporter("TIMEOUT", milliseconds)
                 .unwrap_or(REQUEST_TIMEOUT),
-            tls: has_tls.then(|| tls::Options {
+            tls: has_tls.then(|| net::tls::Options {
                 trusted_ca,
                 client_certificate,
-                ..tls::Options::default()
+                ..net::tls::Options::default()
             }),
             batch_max: variables.take("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", |value| {
                 value.parse().ok().filter(|spans| *spans > 0)

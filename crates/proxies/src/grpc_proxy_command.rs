@@ -18,7 +18,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 use support::UnsafeAllow;
-use tls::{AllowedNames, KeyPairPaths, Protocol};
+use net::tls::{AllowedNames, KeyPairPaths, Protocol};
 use tokio::net::TcpListener;
 use tracing::{info, warn};
 
@@ -198,7 +198,7 @@ async fn cluster(values: &Values) -> Result<client::Options, String> {
 }
 
 /// Reads the flags for TLS with clients. `None` without TLS.
-fn listener_tls(values: &Values, allowed: AllowedNames) -> Result<Option<Arc<tls::Server>>, String> {
+fn listener_tls(values: &Values, allowed: AllowedNames) -> Result<Option<Arc<net::tls::Server>>, String> {
     let suites = values.listen_cipher_suites.clone();
     let protocol = Protocol::new(&values.tls_min_version, &values.tls_max_version, &suites);
     let protocol = protocol.map_err(text)?;
@@ -214,19 +214,19 @@ fn listener_tls(values: &Values, allowed: AllowedNames) -> Result<Option<Arc<tls
             let address = values.listen_addr.as_str();
             let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
             let host = host.trim_matches(['[', ']']).to_owned();
-            tls::self_signed(&dir, &[host], years, now()).map_err(text)?
+            net::tls::self_signed(&dir, &[host], years, now()).map_err(text)?
         }
         None if trusted_ca.is_none() => return Ok(None),
-        certificate => tls::Options {
+        certificate => net::tls::Options {
             certificate,
-            ..tls::Options::default()
+            ..net::tls::Options::default()
         },
     };
     options.trusted_ca = trusted_ca;
     options.crl = value::path(&values.client_crl_file);
     options.allowed = allowed;
     options.protocol = protocol;
-    Ok(Some(Arc::new(tls::Server::new(options).map_err(text)?)))
+    Ok(Some(Arc::new(net::tls::Server::new(options).map_err(text)?)))
 }
 
 /// Reads the timeout of a ping. 0 stands for the default, as in Go.

@@ -51,7 +51,7 @@ const OPENED_AHEAD_MAX: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(crate) struct Dialer {
     address: Address,
-    encryption: Option<(Arc<tls::Client>, ServerName<'static>)>,
+    encryption: Option<(Arc<net::tls::Client>, ServerName<'static>)>,
     timeout: Duration,
     alert: LastTlsAlert,
     /// Opened by [`Dialer::open_ahead`], for the first request.
@@ -149,7 +149,7 @@ impl Dialer {
         let config = config.config().map_err(io::Error::other)?;
         let connecting = TlsConnector::from(config).connect(name.clone(), plain);
         let stream = connecting.await.inspect_err(|error| self.alert.record(error));
-        let stream = stream.map_err(tls::explain_rejection)?;
+        let stream = stream.map_err(net::tls::explain_rejection)?;
         Ok(Socket::Tls(AlertRecorder {
             stream: Box::new(stream),
             alert: Some(self.alert.clone()),

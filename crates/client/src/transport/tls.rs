@@ -3,7 +3,7 @@
 use crate::{Error, Result, Tls};
 use rustls::ClientConfig;
 use std::sync::Arc;
-use tls::{KeyPairPaths, Options};
+use net::tls::{KeyPairPaths, Options};
 
 /// Loads the files of `tls`. `protocols` are for ALPN (`h2`, `http/1.1`).
 pub fn tls_config(tls: &Tls, protocols: &[&str]) -> Result<Arc<ClientConfig>> {
@@ -11,7 +11,7 @@ pub fn tls_config(tls: &Tls, protocols: &[&str]) -> Result<Arc<ClientConfig>> {
 }
 
 /// Like [`tls_config`], but follows changes of the files.
-pub(crate) fn open(tls: &Tls, protocols: &[&str]) -> Result<tls::Client> {
+pub(crate) fn open(tls: &Tls, protocols: &[&str]) -> Result<net::tls::Client> {
     let options = Options {
         client_certificate: tls
             .identity
@@ -21,16 +21,16 @@ pub(crate) fn open(tls: &Tls, protocols: &[&str]) -> Result<tls::Client> {
         insecure_skip_verify: tls.insecure_skip_verify,
         ..Options::default()
     };
-    let client = tls::Client::with_protocols(options, protocols).map_err(file_error)?;
+    let client = net::tls::Client::with_protocols(options, protocols).map_err(file_error)?;
     client.check_trusted_ca().map_err(file_error)?;
     Ok(client)
 }
 
-fn file_error(error: tls::Error) -> Error {
+fn file_error(error: net::tls::Error) -> Error {
     let (path, reason) = match error {
-        tls::Error::Read { path, source } => (path, source.to_string()),
-        tls::Error::Content { path, reason, .. } => (path, reason),
-        tls::Error::Mismatch { certificate, key } => (
+        net::tls::Error::Read { path, source } => (path, source.to_string()),
+        net::tls::Error::Content { path, reason, .. } => (path, reason),
+        net::tls::Error::Mismatch { certificate, key } => (
             certificate,
             format!("the key in {} does not belong to the certificate", key.display()),
         ),

@@ -46,7 +46,7 @@ pub(super) enum Protection<'a> {
     /// No other host name is accepted.
     Hostnames(Port, BTreeSet<String>),
     /// No other TLS version or cipher suite is offered. `None` for an invalid value.
-    Protocol(Option<tls::Protocol>),
+    Protocol(Option<net::tls::Protocol>),
     /// Tokens are of this type.
     Tokens(&'a str),
     /// An idle token expires within these seconds.
@@ -107,8 +107,8 @@ pub(super) fn by<'a>(flag: &Flag, text: &'a str) -> Vec<Protection<'a>> {
         "client-cert-allowed-hostname" | "cert-allowed-hostname" => {
             vec![Certificates(port), Hostnames(port, items())]
         }
-        "tls-min-version" => vec![Protocol(tls::Protocol::new(text, "", &[]).ok())],
-        "cipher-suites" => vec![Protocol(tls::Protocol::new("", "", &value::list(text)).ok())],
+        "tls-min-version" => vec![Protocol(net::tls::Protocol::new(text, "", &[]).ok())],
+        "cipher-suites" => vec![Protocol(net::tls::Protocol::new("", "", &value::list(text)).ok())],
         "auth-token" => vec![Tokens(text)],
         "auth-token-ttl" => Vec::from_iter(number().filter(|ttl| *ttl > 0).map(TokenTtl)),
         "bcrypt-cost" => Vec::from_iter(number().map(BcryptCost)),

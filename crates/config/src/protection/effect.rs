@@ -81,7 +81,7 @@ impl<'a> Effect<'a> {
             Protection::Protocol(_) if !self.has_tls(Port::Client) && !self.has_tls(Port::Peer) => true,
             Protection::Protocol(asked) => {
                 let (min, max) = (&values.tls_min_version, &values.tls_max_version);
-                let used = tls::Protocol::new(min, max, &values.cipher_suites).ok();
+                let used = net::tls::Protocol::new(min, max, &values.cipher_suites).ok();
                 used.zip(asked.as_ref())
                     .is_some_and(|(used, asked)| used.is_within(asked))
             }

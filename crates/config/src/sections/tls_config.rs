@@ -4,7 +4,7 @@ use crate::flag::Values;
 use crate::settings::SettingsError;
 use crate::value;
 use std::path::PathBuf;
-use tls::{AllowedNames, KeyPairPaths, Options, Protocol};
+use net::tls::{AllowedNames, KeyPairPaths, Options, Protocol};
 
 /// TLS settings of a member.
 #[derive(Clone, Debug, Default)]

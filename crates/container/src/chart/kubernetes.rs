@@ -23,7 +23,7 @@ pub(super) struct Api {
     port: u16,
     token: String,
     namespace: String,
-    tls: tls::Client,
+    tls: net::tls::Client,
 }
 
 impl Api {
@@ -33,16 +33,16 @@ impl Api {
             text.map(|text| text.trim().to_owned())
                 .map_err(|error| format!("cannot read {ACCOUNT}/{name}: {error}"))
         };
-        let options = tls::Options {
+        let options = net::tls::Options {
             trusted_ca: Some(format!("{ACCOUNT}/ca.crt").into()),
-            ..tls::Options::default()
+            ..net::tls::Options::default()
         };
         Ok(Api {
             host: required("KUBERNETES_SERVICE_HOST")?,
             port: required("KUBERNETES_SERVICE_PORT")?,
             token: read("token")?,
             namespace: read("namespace")?,
-            tls: tls::Client::new(options).map_err(|error| error.to_string())?,
+            tls: net::tls::Client::new(options).map_err(|error| error.to_string())?,
         })
     }
 

@@ -146,7 +146,7 @@ fn peer_certificate(dir: &std::path::Path, domain: &str) -> Result<Value, Box<dy
     let hosts = [format!("*.{domain}")];
     // Its log is about `--auto-tls`.
     let options = with_default(NoSubscriber::new(), || {
-        tls::self_signed(dir, &hosts, CERTIFICATE_YEARS, SystemTime::now())
+        net::tls::self_signed(dir, &hosts, CERTIFICATE_YEARS, SystemTime::now())
     })?;
     let files = options.certificate.ok_or("it has no files")?;
     let (certificate, key) = (

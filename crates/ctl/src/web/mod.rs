@@ -140,7 +140,7 @@ fn user(context: &Context) -> Option<String> {
         return context.user().map(str::to_owned);
     }
     let (certificate, _) = options.tls?.identity?;
-    tls::Certificate::load(&certificate).ok()?.common_name
+    net::tls::Certificate::load(&certificate).ok()?.common_name
 }
 
 /// Starts the browser with a private file that leads to the address. Other users can read the arguments of a process.

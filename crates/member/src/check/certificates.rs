@@ -22,25 +22,25 @@ pub fn check(config: &Config, report: &mut Report) {
     ];
     let any_tls = |urls: &[Address]| urls.iter().any(|url| url.scheme.is_tls());
     // The start reads only the files that a URL needs. It generates those of auto TLS.
-    let mut server = |name: &str, options: &tls::Options, is_used: bool| {
+    let mut server = |name: &str, options: &net::tls::Options, is_used: bool| {
         if !is_used {
             return None;
         }
         if options.certificate.is_none() {
-            let ca = tls::Client::new(options.clone()).context(format!("{name} TLS"));
+            let ca = net::tls::Client::new(options.clone()).context(format!("{name} TLS"));
             report.require(ca);
             return None;
         }
-        let server = report.require(tls::Server::new(options.clone()).context(format!("{name} TLS")))?;
+        let server = report.require(net::tls::Server::new(options.clone()).context(format!("{name} TLS")))?;
         report.ok(format!("certificate and key for {name}s"));
-        let ca = tls::Options {
+        let ca = net::tls::Options {
             trusted_ca: options.trusted_ca.clone(),
-            ..tls::Options::default()
+            ..net::tls::Options::default()
         };
-        if let Err(error) = tls::Client::new(ca).and_then(|ca| ca.check_trusted_ca()) {
+        if let Err(error) = net::tls::Client::new(ca).and_then(|ca| ca.check_trusted_ca()) {
             report.warn(format!("{name} TLS rejects all certificates: {error}"));
         }
-        if let Some(Err(error)) = options.crl.as_deref().map(tls::check_crl) {
+        if let Some(Err(error)) = options.crl.as_deref().map(net::tls::check_crl) {
             report.warn(format!(
                 "{name} TLS rejects all certificates, because its CRL cannot be read: {error}"
             ));
@@ -58,7 +58,7 @@ pub fn check(config: &Config, report: &mut Report) {
     let has_failed = peers.is_none() && peer.certificate.is_some() && any_tls(&config.listen_peer);
     let is_generated = config.security.peer.auto && peer.certificate.is_none();
     let connector =
-        (!has_failed && !is_generated).then(|| tls::Client::new(peer.clone()).context("peer TLS"));
+        (!has_failed && !is_generated).then(|| net::tls::Client::new(peer.clone()).context("peer TLS"));
     let connector = connector.and_then(|connector| report.require(connector));
     if let (Some(server), Some(connector)) = (&peers, &connector) {
         for url in config.advertise_peer.iter().filter(|url| url.scheme.is_tls()) {
@@ -75,7 +75,7 @@ pub fn check(config: &Config, report: &mut Report) {
 }
 
 /// Warns of advertised URLs at which a client that verifies this member fails. A proxy in front of it may make them work.
-fn check_client_urls(config: &Config, certificate: Option<&tls::KeyPairPaths>, report: &mut Report) {
+fn check_client_urls(config: &Config, certificate: Option<&net::tls::KeyPairPaths>, report: &mut Report) {
     for url in &config.advertise_client {
         let listeners = config.listen_client.iter().chain(&config.listen_client_http);
         let at_port = Vec::from_iter(listeners.filter(|listener| listener.port == url.port));
@@ -95,31 +95,31 @@ fn check_client_urls(config: &Config, certificate: Option<&tls::KeyPairPaths>, r
 }
 
 /// Trusts the certificate itself, because only clients know its CA. That leaves its names and purposes.
-fn verify_as_client(pair: &tls::KeyPairPaths, host: &str) -> anyhow::Result<()> {
-    let server = tls::Server::new(tls::Options {
+fn verify_as_client(pair: &net::tls::KeyPairPaths, host: &str) -> anyhow::Result<()> {
+    let server = net::tls::Server::new(net::tls::Options {
         certificate: Some(pair.clone()),
-        ..tls::Options::default()
+        ..net::tls::Options::default()
     })?;
-    let client = tls::Client::new(tls::Options {
+    let client = net::tls::Client::new(net::tls::Options {
         trusted_ca: Some(pair.certificate.clone()),
-        ..tls::Options::default()
+        ..net::tls::Options::default()
     })?;
     handshake(&server, &client, host)
 }
 
 /// Connects the member's outgoing side to its incoming one, so that both certificates are verified.
-fn handshake(server: &tls::Server, client: &tls::Client, host: &str) -> anyhow::Result<()> {
+fn handshake(server: &net::tls::Server, client: &net::tls::Client, host: &str) -> anyhow::Result<()> {
     let (near, far) = tokio::io::duplex(PIPE_BYTES);
     let connect = TlsConnector::from(client.config()?).connect(ServerName::try_from(host.to_owned())?, near);
     let accept = TlsAcceptor::from(server.config()).accept(far);
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
     match runtime.block_on(futures::future::join(connect, accept)) {
         (Ok(_), Ok(_)) => Ok(()),
-        (Err(error), Ok(_)) | (Ok(_), Err(error)) => Err(tls::to_go_error(error).into()),
+        (Err(error), Ok(_)) | (Ok(_), Err(error)) => Err(net::tls::to_go_error(error).into()),
         (Err(outgoing), Err(incoming)) => Err(anyhow!(
             "{} (the accepting side reports: {})",
-            tls::to_go_error(outgoing),
-            tls::to_go_error(incoming)
+            net::tls::to_go_error(outgoing),
+            net::tls::to_go_error(incoming)
         )),
     }
 }
@@ -134,7 +134,7 @@ fn check_dates(report: &mut Report) {
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default()
         .as_secs() as i64;
-    for certificate in tls::certificates_in_use() {
+    for certificate in net::tls::certificates_in_use() {
         let state = match (certificate.not_after - now).div_euclid(86_400) {
             _ if now < certificate.not_before => "is not valid yet".to_owned(),
             ..0 => "has expired".to_owned(),

@@ -36,7 +36,7 @@ pub fn check(config: &Config, report: &mut Report) -> anyhow::Result<()> {
             Err(error) => error,
         };
         match runtime.block_on(connect(&*connector, url)) {
-            Err(cause) if tls::is_certificate_error(&cause) => return Err(error).context("peer TLS"),
+            Err(cause) if net::tls::is_certificate_error(&cause) => return Err(error).context("peer TLS"),
             // In TLS 1.3, a server rejects a certificate after the client has connected.
             Ok(()) => report.warn(format!(
                 "{error}; the port is open, so check the scheme and --peer-cert-file"

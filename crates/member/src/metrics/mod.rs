@@ -39,7 +39,7 @@ fn certificates() -> prometheus::Result<Readings> {
         "quorate_tls_certificate_not_after_timestamp_seconds",
         "Time at which a presented or trusted certificate expires.",
     )?;
-    for certificate in tls::certificates_in_use() {
+    for certificate in net::tls::certificates_in_use() {
         let labels = [certificate.file.display().to_string(), certificate.subject];
         not_before.with_label_values(&labels).set(certificate.not_before);
         not_after.with_label_values(&labels).set(certificate.not_after);
@@ -64,7 +64,7 @@ pub fn registry(config: &Config) -> prometheus::Result<Registry> {
         lists
             .iter()
             .flatten()
-            .filter(|list| tls::check_crl(list).is_err())
+            .filter(|list| net::tls::check_crl(list).is_err())
             .count() as f64
     };
     let help = "Files of revoked certificates that cannot be read. All certificates are rejected meanwhile.";

@@ -94,7 +94,7 @@ impl Listeners {
         let tls_acceptor = match &peer_tls.certificate {
             Some(_) if config.listen_peer.iter().any(|address| address.scheme.is_tls()) => {
                 Some(Arc::new(PeerTlsAcceptor {
-                    tls: tls::Server::new(peer_tls.clone()).context("peer TLS")?,
+                    tls: net::tls::Server::new(peer_tls.clone()).context("peer TLS")?,
                     skip_san_verification: config.security.peer.skip_san_verification,
                 }))
             }
@@ -131,7 +131,7 @@ impl Listeners {
 /// Returns the connector to peers. It needs no open port, because a member in repair has none.
 pub fn connector(config: &Config) -> anyhow::Result<Arc<dyn peer::Connector>> {
     Ok(Arc::new(PeerConnector {
-        tls: tls::Client::new(peer_tls(config)?).context("peer TLS")?,
+        tls: net::tls::Client::new(peer_tls(config)?).context("peer TLS")?,
         local: local_address(config),
     }))
 }
@@ -246,11 +246,11 @@ fn client_tls(config: &Config) -> anyhow::Result<Option<Arc<dyn Secure>>> {
         return Ok(None);
     }
     log_start(endpoint, "starting with client TLS");
-    let server = tls::Server::new(tls).context("client TLS")?;
+    let server = net::tls::Server::new(tls).context("client TLS")?;
     Ok(Some(Arc::new(ClientTlsAcceptor(server))))
 }
 
-fn peer_tls(config: &Config) -> anyhow::Result<tls::Options> {
+fn peer_tls(config: &Config) -> anyhow::Result<net::tls::Options> {
     let endpoint = &config.security.peer;
     if endpoint.has_certificate() {
         log_start(endpoint, "starting with peer TLS");
@@ -277,7 +277,7 @@ fn with_certificate(
     name: &str,
     config: &Config,
     hosts: &[String],
-) -> anyhow::Result<tls::Options> {
+) -> anyhow::Result<net::tls::Options> {
     if !endpoint.auto {
         return Ok(endpoint.tls.clone());
     }
@@ -291,9 +291,9 @@ fn with_certificate(
     )]
     let now = SystemTime::now();
     let dir = config.data_dir.join("fixtures").join(name);
-    let made = tls::self_signed(&dir, hosts, config.security.self_signed_years, now)
+    let made = net::tls::self_signed(&dir, hosts, config.security.self_signed_years, now)
         .with_context(|| format!("failed to get {name} self-signed certs"))?;
-    Ok(tls::Options {
+    Ok(net::tls::Options {
         certificate: made.certificate,
         insecure_skip_verify: made.insecure_skip_verify,
         // Unlike in etcd, clients are still checked against the CA, the allowed names and the CRL.

@@ -12,7 +12,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tls::{Certificate, Resolver, RevocableStream, Revocations};
+use net::tls::{Certificate, Resolver, RevocableStream, Revocations};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -27,7 +27,7 @@ const PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
 const ALERT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Performs TLS handshakes with clients.
-pub struct ClientTlsAcceptor(pub tls::Server);
+pub struct ClientTlsAcceptor(pub net::tls::Server);
 
 impl Secure for ClientTlsAcceptor {
     fn handshake(&self, socket: Socket) -> Pin<Box<dyn Future<Output = io::Result<TlsConnection>> + Send>> {
@@ -77,14 +77,14 @@ async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         let _ = tokio::time::timeout(ALERT_FLUSH_TIMEOUT, flush_alert).await;
         Err(error)
     };
-    let stream = tls::explain_handshake(handshake).await?;
+    let stream = net::tls::explain_handshake(handshake).await?;
     Ok(revocations.guard(stream, |stream| stream.get_ref().1, from))
 }
 
 /// TLS requirements for incoming peer connections.
 pub struct PeerTlsAcceptor {
     /// Certificates and trusted CAs.
-    pub tls: tls::Server,
+    pub tls: net::tls::Server,
     /// Do not require that a peer's address is named in its certificate.
     pub skip_san_verification: bool,
 }
@@ -181,7 +181,7 @@ impl Resolver for SystemResolver {
 /// Opens connections to peers: plain for `http` and `unix`, with TLS for `https` and `unixs`.
 pub struct PeerConnector {
     /// Certificates and trusted CAs.
-    pub tls: tls::Client,
+    pub tls: net::tls::Client,
     /// Local address for connections; `None` lets the system choose.
     pub local: Option<IpAddr>,
 }
@@ -189,7 +189,7 @@ pub struct PeerConnector {
 impl Connector for PeerConnector {
     fn connect(&self, url: Url) -> BoxFuture<'static, io::Result<BoxIo>> {
         let local = self.local;
-        let load = || Ok::<_, tls::Error>((self.tls.revocations()?, TlsConnector::from(self.tls.config()?)));
+        let load = || Ok::<_, net::tls::Error>((self.tls.revocations()?, TlsConnector::from(self.tls.config()?)));
         let connector = url.scheme().ends_with('s').then(load);
         Box::pin(async move {
             let connector = connector.transpose().map_err(io::Error::other)?;
@@ -225,7 +225,7 @@ async fn connect_tls<S>(
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let stream = connector.connect(name, stream).await.map_err(tls::to_go_error)?;
+    let stream = connector.connect(name, stream).await.map_err(net::tls::to_go_error)?;
     let stream = revocations.guard(stream, |stream| stream.get_ref().1, to);
     Ok(Box::new(TlsErrorAdapter(stream)))
 }
@@ -238,7 +238,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for TlsErrorAdapter<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.get_mut().0)
             .poll_read(cx, buf)
-            .map_err(tls::to_go_error)
+            .map_err(net::tls::to_go_error)
     }
 }
 
@@ -246,7 +246,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TlsErrorAdapter<S> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.get_mut().0)
             .poll_write(cx, buf)
-            .map_err(tls::to_go_error)
+            .map_err(net::tls::to_go_error)
     }
 
     fn poll_write_vectored(
@@ -256,7 +256,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TlsErrorAdapter<S> {
     ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.get_mut().0)
             .poll_write_vectored(cx, bufs)
-            .map_err(tls::to_go_error)
+            .map_err(net::tls::to_go_error)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -266,12 +266,12 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TlsErrorAdapter<S> {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.get_mut().0)
             .poll_flush(cx)
-            .map_err(tls::to_go_error)
+            .map_err(net::tls::to_go_error)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.get_mut().0)
             .poll_shutdown(cx)
-            .map_err(tls::to_go_error)
+            .map_err(net::tls::to_go_error)
     }
 }

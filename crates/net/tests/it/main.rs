@@ -1,5 +1,6 @@
 //! Listeners that fail, and HTTP/1 servers that follow a script.
 
+mod tls;
 use bytes::Bytes;
 use http::{Request, Response};
 use net::http1::{self, Error};

@@ -3,7 +3,7 @@
 use super::flags::Values;
 use std::time::Duration;
 use support::{Unsafe, UnsafeAllow};
-use tls::{AllowedNames, Certificate};
+use net::tls::{AllowedNames, Certificate};
 
 const NAME_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 use tempfile::TempDir;
-use tls::{KeyPairPaths, Options, Server};
+use net::tls::{KeyPairPaths, Options, Server};
 
 struct Fixture {
     valid: KeyPairPaths,
@@ -58,7 +58,7 @@ fn pair(file: PathBuf) -> KeyPairPaths {
 }
 
 fn certificate(body: &[u8]) -> bool {
-    let Some(certificate) = tls::Certificate::parse(&body.to_vec().into()) else {
+    let Some(certificate) = net::tls::Certificate::parse(&body.to_vec().into()) else {
         return false;
     };
     for origin in [[127, 0, 0, 1].into(), [10, 1, 2, 3].into()] {
@@ -71,7 +71,7 @@ fn certificate(body: &[u8]) -> bool {
 /// Resolver that finds neither names nor addresses.
 struct EmptyResolver;
 
-impl tls::Resolver for EmptyResolver {
+impl net::tls::Resolver for EmptyResolver {
     fn names(&self, _: IpAddr) -> io::Result<Vec<String>> {
         Ok(Vec::new())
     }

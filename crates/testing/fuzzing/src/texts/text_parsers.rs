@@ -36,7 +36,7 @@ pub(crate) fn run(data: &[u8]) -> bool {
 fn protocol(text: &str) -> bool {
     let mut lines = text.split('\n');
     let mut line = || lines.next().unwrap_or_default();
-    tls::Protocol::new(line(), line(), &config::value::list(line())).is_ok()
+    net::tls::Protocol::new(line(), line(), &config::value::list(line())).is_ok()
 }
 
 /// Checks that normalizing a URL again does not change it.

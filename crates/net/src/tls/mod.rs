@@ -7,6 +7,8 @@
 //! [`Server`] and [`Client`] return a configuration for each new connection, made from [`Options`]. The crate `x509`
 //! decides which certificates and keys are accepted.
 
+#![forbid(unsafe_code)]
+
 mod certificate;
 mod client;
 mod error;

@@ -1,4 +1,4 @@
-//! The library for key exchanges, ciphers and random numbers. The features of this crate choose it for the whole program,
+//! The library for key exchanges, ciphers and random numbers. The features of this module choose it for the whole program,
 //! because every configuration of rustls is made here. They also choose that of `x509`, which makes the signatures.
 
 #[cfg(feature = "aws-lc-rs")]

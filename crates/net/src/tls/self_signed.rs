@@ -1,6 +1,6 @@
 //! Self-signed certificates for `--auto-tls`, which provide encryption without authentication.
 
-use crate::{Certificate, Error, KeyPairPaths, Options};
+use crate::tls::{Certificate, Error, KeyPairPaths, Options};
 use std::fs::{DirBuilder, OpenOptions, Permissions};
 use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};

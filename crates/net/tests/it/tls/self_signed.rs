@@ -1,14 +1,14 @@
 //! Tests of generated certificates, and of the check of a peer's address.
 
-use crate::handshakes::{Outcome, handshake};
-use crate::pki::{Leaf, TestCa, now};
+use crate::tls::handshakes::{Outcome, handshake};
+use crate::tls::pki::{Leaf, TestCa, now};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use std::io;
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
-use tls::{Certificate, Client, Resolver, Server, self_signed};
+use net::tls::{Certificate, Client, Resolver, Server, self_signed};
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 

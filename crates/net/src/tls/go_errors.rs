@@ -1,6 +1,6 @@
 //! Translation of TLS errors into the messages of Go's `crypto/tls`, which operators know and search for.
 
-use crate::verify::{VerificationFailure, rejected};
+use crate::tls::verify::{VerificationFailure, rejected};
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 use std::io;
 
@@ -50,7 +50,7 @@ pub fn is_certificate_error(error: &io::Error) -> bool {
                 | UnsupportedCertificate
         ),
         Some(_) => false,
-        None => cause.is::<crate::Error>(),
+        None => cause.is::<crate::tls::Error>(),
     }
 }
 

@@ -47,9 +47,9 @@ pub(crate) fn verify(
     certificate: &CertificateDer<'_>,
     signed: &DigitallySignedStruct,
 ) -> Result<HandshakeSignatureValid, Error> {
-    let certificate = crate::verify::parse(certificate)?;
+    let certificate = crate::tls::verify::parse(certificate)?;
     let key = certificate.public_key();
-    key.check_usable().map_err(crate::verify::failed)?;
+    key.check_usable().map_err(crate::tls::verify::failed)?;
     let mut schemes = SCHEMES
         .iter()
         .filter(|(name, _)| *name == signed.scheme)

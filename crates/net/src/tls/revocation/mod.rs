@@ -9,8 +9,8 @@ mod trusted_cas;
 
 pub use stream::RevocableStream;
 
-use crate::Error;
-use crate::verify::crl::{Crl, serial};
+use crate::tls::Error;
+use crate::tls::verify::crl::{Crl, serial};
 use parking_lot::Mutex;
 use rustls::CommonState;
 use rustls::pki_types::CertificateDer;

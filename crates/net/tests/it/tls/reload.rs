@@ -1,8 +1,8 @@
 //! Tests of certificate files that change while a server runs.
 
-use crate::handshakes::{Outcome, handshake};
-use crate::pki::{Leaf, TestCa};
-use tls::{Client, Options, Server};
+use crate::tls::handshakes::{Outcome, handshake};
+use crate::tls::pki::{Leaf, TestCa};
+use net::tls::{Client, Options, Server};
 
 struct ReloadTest {
     authority: TestCa,
@@ -117,7 +117,7 @@ fn expiry_dates_follow_the_files_that_can_be_loaded() {
         authority, server, ..
     } = test();
     let days_of_validity = || {
-        let all = tls::certificates_in_use().into_iter();
+        let all = net::tls::certificates_in_use().into_iter();
         let own = all.filter(|certificate| certificate.file.starts_with(authority.dir.path()));
         own.map(|found| {
             format!(

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 use time::OffsetDateTime;
-use tls::KeyPairPaths;
+use net::tls::KeyPairPaths;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 

@@ -1,6 +1,6 @@
 //! TLS options of listeners and clients.
 
-use crate::Protocol;
+use crate::tls::Protocol;
 use std::path::PathBuf;
 
 /// Paths and rules. Files are loaded later, because they may change between handshakes.

@@ -1,8 +1,8 @@
 //! Loads certificates and keys from PEM files, by the rules of etcd.
 
-use crate::verify::RSA_BITS_MAX;
-use crate::verify::signatures::HandshakeKey;
-use crate::{Error, KeyPairPaths};
+use crate::tls::verify::RSA_BITS_MAX;
+use crate::tls::verify::signatures::HandshakeKey;
+use crate::tls::{Error, KeyPairPaths};
 use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 use std::path::Path;

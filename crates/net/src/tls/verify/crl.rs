@@ -1,8 +1,8 @@
 //! Certificate revocation lists.
 
 use super::VerificationFailure;
-use crate::reload::file_reloader::FileReloader;
-use crate::{Error, files};
+use crate::tls::reload::file_reloader::FileReloader;
+use crate::tls::{Error, files};
 use rustls::CertificateError;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};

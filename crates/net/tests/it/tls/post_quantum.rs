@@ -1,12 +1,12 @@
 //! Handshakes of a build with AWS-LC and Go's `crypto/tls`, which etcd uses.
 
-use crate::pki::{Leaf, TestCa};
+use crate::tls::pki::{Leaf, TestCa};
 use rustls::{ClientConnection, Connection, NamedGroup, ServerConnection};
 use std::io::Write;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
-use tls::{Client, Options, Server};
+use net::tls::{Client, Options, Server};
 
 /// Lets Go take the other side, with certificates on both. Returns the key exchange as each side reports it.
 fn negotiate(role_of_go: &str, go_debug: &str) -> (NamedGroup, String) {
@@ -32,7 +32,7 @@ fn negotiate(role_of_go: &str, go_debug: &str) -> (NamedGroup, String) {
     let go = Command::new("go")
         .args([
             "run",
-            concat!(env!("CARGO_MANIFEST_DIR"), "/tests/go/peer.go"),
+            concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tls/go/peer.go"),
             role_of_go,
         ])
         .args([authority.file(), pair.certificate, pair.key])
@@ -83,5 +83,5 @@ fn the_library_is_named() {
     } else {
         "aws-lc-rs"
     };
-    assert_eq!(tls::library(), expected);
+    assert_eq!(net::tls::library(), expected);
 }

@@ -4,7 +4,7 @@ pub mod crl;
 pub(crate) mod rejected;
 pub mod signatures;
 
-use crate::AllowedNames;
+use crate::tls::AllowedNames;
 use crl::Crl;
 use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -149,7 +149,7 @@ impl Presented {
         if self.leaf.is_valid_for(&host) {
             return Ok(());
         }
-        let valid_for = crate::Certificate::new(&self.leaf).valid_for();
+        let valid_for = crate::tls::Certificate::new(&self.leaf).valid_for();
         if valid_for.is_empty()
             && self
                 .leaf

@@ -1,10 +1,10 @@
 //! Tests of accepted and rejected certificates, and of the error messages on both sides.
 
-use crate::pki::{Leaf, TestCa, self_signed_leaf};
+use crate::tls::pki::{Leaf, TestCa, self_signed_leaf};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, ServerConnection};
 use std::io;
-use tls::{AllowedNames, Client, KeyPairPaths, Options, Protocol, Server};
+use net::tls::{AllowedNames, Client, KeyPairPaths, Options, Protocol, Server};
 
 /// Errors of both sides, as they are logged.
 #[derive(Debug, Default, PartialEq)]
@@ -18,7 +18,7 @@ pub fn handshake(server: &Server, client: &Client, host: &str) -> Outcome {
     let name = ServerName::try_from(host.to_owned()).unwrap();
     let mut client = ClientConnection::new(client.config().unwrap(), name).unwrap();
     let mut outcome = Outcome::default();
-    let go_error = |error| Some(tls::to_go_error(io::Error::other::<rustls::Error>(error)).to_string());
+    let go_error = |error| Some(net::tls::to_go_error(io::Error::other::<rustls::Error>(error)).to_string());
     for _ in 0..8 {
         let mut wire = Vec::new();
         while client.wants_write() {
@@ -105,7 +105,7 @@ fn issued_certificates_are_accepted_with_both_versions() {
 /// Go's tools generate keys on P-521, and OpenSSL signs them with any hash.
 #[test]
 fn p521_certificates_are_supported() {
-    let file = |name: &str| format!("{}/tests/keys/{name}", env!("CARGO_MANIFEST_DIR")).into();
+    let file = |name: &str| format!("{}/tests/tls/keys/{name}", env!("CARGO_MANIFEST_DIR")).into();
     let pair = |certificate: &str| {
         Some(KeyPairPaths {
             certificate: file(certificate),
@@ -238,7 +238,7 @@ fn every_list_of_a_file_counts_and_a_damaged_one_rejects_all() {
     for parts in intact {
         assert_eq!(admitted(parts), [false, true, false]);
     }
-    let foreign = crate::pki::TestCa::named("other", |_| {}).revocation_list(&[8]);
+    let foreign = crate::tls::pki::TestCa::named("other", |_| {}).revocation_list(&[8]);
     assert_eq!(admitted(&[&first_der, foreign.der()]), [false, true, true]);
     assert_eq!(admitted(&[foreign.der()]), [true, false, true]);
     let lines: Vec<&str> = pem.split_inclusive('\n').collect();

@@ -1,7 +1,7 @@
 //! Follows a CA file for the connections that are open.
 
-use crate::reload::file_reloader::FileReloader;
-use crate::{Error, files};
+use crate::tls::reload::file_reloader::FileReloader;
+use crate::tls::{Error, files};
 use parking_lot::Mutex;
 use rustls::pki_types::UnixTime;
 use std::path::{Path, PathBuf};

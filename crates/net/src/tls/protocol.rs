@@ -1,7 +1,7 @@
 //! TLS versions and cipher suites, with the names used by Go and etcd.
 
-use crate::Error;
-use crate::provider::default_provider;
+use crate::tls::Error;
+use crate::tls::provider::default_provider;
 use rustls::crypto::CryptoProvider;
 use rustls::version::{TLS12, TLS13};
 use rustls::{CipherSuite, SupportedCipherSuite, SupportedProtocolVersion};

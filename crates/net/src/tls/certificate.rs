@@ -1,6 +1,6 @@
 //! Parsed X.509 certificates.
 
-use crate::{Error, files};
+use crate::tls::{Error, files};
 use rustls::pki_types::CertificateDer;
 use std::io;
 use std::net::IpAddr;

@@ -1,6 +1,6 @@
 //! Values that are built from files and rebuilt when the files change.
 
-use crate::Error;
+use crate::tls::Error;
 use parking_lot::Mutex;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;

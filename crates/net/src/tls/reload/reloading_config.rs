@@ -1,10 +1,10 @@
 //! A rustls configuration that follows its files. Common to servers and clients.
 
 use super::file_reloader::FileReloader;
-use crate::expiry::{self, CertificateInUse, CertificateSource};
-use crate::verify::VerifyPolicy;
-use crate::verify::crl::Crl;
-use crate::{Error, KeyPairPaths, Options, Revocations, files};
+use crate::tls::expiry::{self, CertificateInUse, CertificateSource};
+use crate::tls::verify::VerifyPolicy;
+use crate::tls::verify::crl::Crl;
+use crate::tls::{Error, KeyPairPaths, Options, Revocations, files};
 use rustls::sign::CertifiedKey;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ struct Loaded<C> {
 }
 
 impl<C: Send + Sync + 'static> ReloadingConfig<C> {
-    /// Loads all files, and adds their certificates to [`crate::certificates_in_use`].
+    /// Loads all files, and adds their certificates to [`crate::tls::certificates_in_use`].
     pub fn new(
         options: &Options,
         sources: Sources,

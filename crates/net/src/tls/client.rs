@@ -1,8 +1,8 @@
 //! TLS configuration of clients.
 
-use crate::reload::reloading_config::{Material, ReloadingConfig, Sources};
-use crate::verify::ServerVerifier;
-use crate::{Error, Options, Protocol, Revocations};
+use crate::tls::reload::reloading_config::{Material, ReloadingConfig, Sources};
+use crate::tls::verify::ServerVerifier;
+use crate::tls::{Error, Options, Protocol, Revocations};
 use rustls::ClientConfig;
 use rustls::client::Resumption;
 use rustls::sign::SingleCertAndKey;

@@ -1,8 +1,8 @@
 //! TLS configuration of servers.
 
-use crate::reload::reloading_config::{Material, ReloadingConfig, Sources};
-use crate::verify::ClientVerifier;
-use crate::{Error, Options, Protocol, Revocations};
+use crate::tls::reload::reloading_config::{Material, ReloadingConfig, Sources};
+use crate::tls::verify::ClientVerifier;
+use crate::tls::{Error, Options, Protocol, Revocations};
 use rustls::ServerConfig;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
