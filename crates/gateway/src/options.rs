@@ -4,7 +4,7 @@ use admission::client_limits;
 use attribution::pb::{Observations, ObservationsRequest};
 use console::pb::MemberHealth;
 use console::pb::MemberStatus;
-use distributed_tracing::Tracer;
+use telemetry::traces::Tracer;
 use model::MemberId;
 use std::fmt;
 use std::io;

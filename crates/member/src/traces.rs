@@ -2,7 +2,7 @@
 
 use anyhow::Context;
 use config::trace_settings::Tracing;
-use distributed_tracing::Tracer;
+use telemetry::traces::Tracer;
 use model::MemberId;
 use otlp::{Environment, Exporter, Signal};
 use prometheus::Registry;

@@ -1,7 +1,7 @@
 //! Converts spans to messages.
 
 use crate::messages as pb;
-use distributed_tracing::{Kind, Span, Value};
+use telemetry::traces::{Kind, Span, Value};
 use std::time::Duration;
 
 /// Flag of a sampled trace.

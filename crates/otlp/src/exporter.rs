@@ -4,7 +4,7 @@ use crate::grpc::{Client, chain};
 use crate::messages::{EXPORT, ExportTraceServiceResponse, Resource};
 use crate::retry::Retries;
 use crate::{Environment, Signal, encode};
-use distributed_tracing::{Span, Tracer};
+use telemetry::traces::{Span, Tracer};
 use prometheus::core::Collector;
 use prometheus::{IntCounter, Registry};
 use std::pin::pin;

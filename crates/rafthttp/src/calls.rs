@@ -3,7 +3,7 @@
 use crate::Peers;
 use crate::client::Client;
 use crate::remote_member::RemoteMember;
-use distributed_tracing::TracedRequest;
+use telemetry::traces::TracedRequest;
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
 use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};

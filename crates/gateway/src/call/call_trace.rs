@@ -3,7 +3,7 @@
 use crate::shared::Shared;
 use api::methods::Rpc;
 use api::status::{canonical_name, code_name};
-use distributed_tracing::{CallSpan, Kind, Span, Tracer, Value};
+use telemetry::traces::{CallSpan, Kind, Span, Tracer, Value};
 use node::RequestStats;
 use std::time::{Duration, SystemTime};
 use tonic::Code;

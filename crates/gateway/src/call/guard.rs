@@ -8,7 +8,7 @@ use admission::memory::ConnectionMemory;
 use api::methods::{Effect, Kind, Rpc};
 use api::outcome::Outcome;
 use console::pb::SlowRequest;
-use distributed_tracing::{CallSpan, RemoteParent, SpanContext};
+use telemetry::traces::{CallSpan, RemoteParent, SpanContext};
 use node::RequestStats;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

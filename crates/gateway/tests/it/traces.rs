@@ -1,7 +1,7 @@
 //! Spans of calls.
 
 use crate::support::{Server, get, put, range, within};
-use distributed_tracing::{Kind, Span, Tracer, Value};
+use telemetry::traces::{Kind, Span, Tracer, Value};
 use gateway::Options;
 use model::pb::etcdserverpb as pb;
 use std::sync::Arc;

@@ -14,7 +14,7 @@ use crate::{Caller, Error, Keys, Leases, Logins, Maintenance, Members, Result};
 use ::watch::Hub;
 use apply::Alarms;
 use auth::{AuthSnapshot, Tokens};
-use distributed_tracing::TracedRequest;
+use telemetry::traces::TracedRequest;
 use lease::Lessor;
 use membership::Cluster;
 use model::pb::etcdserverpb as pb;

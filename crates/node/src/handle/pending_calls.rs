@@ -11,7 +11,7 @@ use crate::requests::pending::{PendingRequest, RequestIdHasher};
 use crate::requests::waiter::{Arrival, Inbox, ReadIndexResult, Waiter};
 use crate::state::inner::NodeInner;
 use crate::{Caller, Error, Patience, RequestStats, Result};
-use distributed_tracing::{SpanContext, TracedRequest};
+use telemetry::traces::{SpanContext, TracedRequest};
 use model::Response;
 use model::pb::etcdserverpb as pb;
 use std::collections::{HashMap, VecDeque};

@@ -1,7 +1,7 @@
 //! Requests to other members, apart from raft messages.
 
 use crate::{Error, Result};
-use distributed_tracing::TracedRequest;
+use telemetry::traces::TracedRequest;
 use model::pb::quorate::tokens::{TokensRequest, TokensResponse};
 use model::{ClusterId, LeaseId, MemberId, Revision, pb};
 use std::future::Future;

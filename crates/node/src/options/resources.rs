@@ -1,7 +1,7 @@
 //! What a node gets from the program that runs it.
 
 use crate::{DiskSpace, Environment, LogArchive, Peers};
-use distributed_tracing::Tracer;
+use telemetry::traces::Tracer;
 use model::{ClusterId, EventQueue, MemberId, pb};
 use startup::data_dir::StoreOpener;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! In-process network between nodes: delivers messages directly, unless a member is partitioned.
 
 use bytes::Bytes;
-use distributed_tracing::TracedRequest;
+use telemetry::traces::TracedRequest;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, MemberId, Revision};
 use node::{BoxFuture, Error, Handle, Peers, Result};

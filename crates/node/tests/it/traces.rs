@@ -1,7 +1,7 @@
 //! Spans of requests in the log.
 
 use crate::cluster::{Cluster, eventually, put, within};
-use distributed_tracing::{Span, SpanContext, Tracer};
+use telemetry::traces::{Span, SpanContext, Tracer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

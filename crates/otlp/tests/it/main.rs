@@ -2,7 +2,7 @@
 
 mod environment;
 
-use distributed_tracing::{Span, Tracer};
+use telemetry::traces::{Span, Tracer};
 use otlp::messages::{ExportTracePartialSuccess, ExportTraceServiceResponse};
 use otlp::{Environment, Exporter, Options, Signal};
 use prometheus::{Registry, TextEncoder};

@@ -10,7 +10,7 @@ use api::quorate::peer::logins_client::LoginsClient;
 use api::quorate::peer::observer_client::ObserverClient;
 use api::quorate::peer::peer_client::PeerClient;
 use api::quorate::peer::{HandOverRequest, LeaseKeepAlivesRequest, MemberStatusRequest, RemainingTime};
-use distributed_tracing::TracedRequest;
+use telemetry::traces::TracedRequest;
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
 use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};

@@ -1,7 +1,7 @@
 //! Announcements of traced requests as messages.
 
 use api::quorate::peer as pb;
-use distributed_tracing::{SpanContext, TracedRequest};
+use telemetry::traces::{SpanContext, TracedRequest};
 
 /// Creates the announcement of requests.
 pub(crate) fn encode(requests: &[TracedRequest]) -> pb::TraceAnnouncement {

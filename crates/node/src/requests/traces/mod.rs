@@ -8,7 +8,7 @@ mod log_times;
 mod requests;
 
 use crate::options::environment::Clock;
-use distributed_tracing::{Span, SpanContext, TracedRequest, Tracer};
+use telemetry::traces::{Span, SpanContext, TracedRequest, Tracer};
 use log_times::LogTimes;
 use parking_lot::Mutex;
 pub(crate) use requests::TracedEntry;

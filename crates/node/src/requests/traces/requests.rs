@@ -1,7 +1,7 @@
 //! Traced requests that have not been applied yet.
 
 use crate::requests::pending::RequestIdHasher;
-use distributed_tracing::SpanContext;
+use telemetry::traces::SpanContext;
 use std::collections::{HashMap, VecDeque};
 use std::hash::BuildHasherDefault;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Decides which traces are recorded.
 
-use crate::TraceId;
+use crate::traces::TraceId;
 
 /// Samples a share of all traces. The decision depends only on the trace id, in the way of OpenTelemetry's
 /// `TraceIdRatioBased`, so that all members with the same rate decide alike.

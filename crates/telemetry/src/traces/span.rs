@@ -1,6 +1,6 @@
 //! A recorded operation.
 
-use crate::{SpanContext, SpanId};
+use crate::traces::{SpanContext, SpanId};
 use std::borrow::Cow;
 use std::time::Duration;
 

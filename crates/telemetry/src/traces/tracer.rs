@@ -1,8 +1,8 @@
 //! Starts traces, and collects their spans until they are exported.
 
-use crate::sampler::{Sampler, trace_id};
-use crate::span::random_id;
-use crate::{RemoteParent, Span, SpanContext, SpanId};
+use crate::traces::sampler::{Sampler, trace_id};
+use crate::traces::span::random_id;
+use crate::traces::{RemoteParent, Span, SpanContext, SpanId};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,0 +1,3 @@
+//! What a member tells its operator: logs, traces, and the clients that it has rejected.
+
+pub mod traces;
