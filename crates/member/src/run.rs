@@ -32,7 +32,7 @@ pub fn run(config: Config, process: Occupancy) -> anyhow::Result<()> {
     };
     let result = run_hosted(config, host).map(drop);
     // The caller may end the process.
-    logging::flush();
+    telemetry::logging::flush();
     result
 }
 

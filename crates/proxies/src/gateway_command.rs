@@ -73,8 +73,8 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    if let Ok(log) = logging::Options::new("info", "json", vec!["default".into()]) {
-        let _ = logging::init(&log);
+    if let Ok(log) = telemetry::logging::Options::new("info", "json", vec!["default".into()]) {
+        let _ = telemetry::logging::init(&log);
     }
     let runtime = match crate::runtime::new() {
         Ok(runtime) => runtime,

@@ -36,8 +36,8 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
         }
     };
     let level = if values.debug { "debug" } else { "info" };
-    if let Ok(log) = logging::Options::new(level, "json", vec!["default".into()]) {
-        let _ = logging::init(&log);
+    if let Ok(log) = telemetry::logging::Options::new(level, "json", vec!["default".into()]) {
+        let _ = telemetry::logging::init(&log);
     }
     let runtime = crate::runtime::new();
     let result = runtime

@@ -1,7 +1,7 @@
 //! Host for the members of `quorate dev`.
 
 use config::command_line::{CommandLineError, Request, parse};
-use logging::{Options, Output};
+use telemetry::logging::{Options, Output};
 use member::occupancy::Occupancy;
 use std::path::Path;
 use storage_engines::Engines;
@@ -33,7 +33,7 @@ impl dev_cluster::Host for Members {
             outputs,
             rotation: None,
         };
-        logging::init(&options).map_err(|error| error.0)?;
+        telemetry::logging::init(&options).map_err(|error| error.0)?;
         // `quorate dev` only ever kills its members.
         let (_never_sent, stop) = tokio::sync::oneshot::channel();
         member::run::run(config, Occupancy::Shared { stop }).map_err(|error| format!("{error:#}"))

@@ -15,7 +15,7 @@ use tracing::{error, warn};
 pub fn main(engines: Engines, watch_memory: fn()) -> ExitCode {
     member::enable_import_previews();
     let status = run_command(engines, watch_memory);
-    logging::flush();
+    telemetry::logging::flush();
     status
 }
 
@@ -56,7 +56,7 @@ fn run_command(engines: Engines, watch_memory: fn()) -> ExitCode {
         Ok(Request::Print(text)) => return command_line::print(&text),
         Err(error) => return error.report(),
     };
-    if let Err(error) = logging::init(&config.log) {
+    if let Err(error) = telemetry::logging::init(&config.log) {
         eprintln!("{error}");
         return ExitCode::FAILURE;
     }

@@ -1,3 +1,4 @@
 //! What a member tells its operator: logs, traces, and the clients that it has rejected.
 
 pub mod traces;
+pub mod logging;

@@ -49,8 +49,8 @@ impl CommandLineError {
             }
             CommandLineError::Settings(error) => {
                 // Logging is not configured yet; this is its default.
-                if let Ok(options) = logging::Options::new("info", "json", vec!["default".into()]) {
-                    let _ = logging::init(&options);
+                if let Ok(options) = telemetry::logging::Options::new("info", "json", vec!["default".into()]) {
+                    let _ = telemetry::logging::init(&options);
                 }
                 tracing::warn!(error, "failed to verify flags");
                 print_to_terminal(&error);
@@ -73,7 +73,7 @@ pub fn print(text: &str) -> ExitCode {
 
 /// Repeats a fatal error as plain text after the log lines if standard error is a terminal.
 pub fn print_to_terminal(error: &str) {
-    logging::flush();
+    telemetry::logging::flush();
     if std::io::stderr().is_terminal() {
         eprintln!("\nquorate: {error}");
     }

@@ -56,7 +56,7 @@ pub fn initial_cluster(values: &Values, advertised: &[Address]) -> String {
     entries.collect::<Vec<_>>().join(",")
 }
 
-pub fn log(values: &Values) -> Result<logging::Options, SettingsError> {
+pub fn log(values: &Values) -> Result<telemetry::logging::Options, SettingsError> {
     let mut outputs = Vec::new();
     for output in &values.log_outputs {
         // etcd's logger also takes a file as a URL.
@@ -70,7 +70,7 @@ pub fn log(values: &Values) -> Result<logging::Options, SettingsError> {
     if outputs.is_empty() {
         outputs.push("default".to_owned());
     }
-    let options = logging::Options::new(&values.log_level, &values.log_format, outputs)?;
+    let options = telemetry::logging::Options::new(&values.log_level, &values.log_format, outputs)?;
     match values.enable_log_rotation {
         true => options.rotated(&values.log_rotation_config_json),
         false => Ok(options),

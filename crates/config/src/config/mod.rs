@@ -100,7 +100,7 @@ pub struct Config {
     /// Memory for clients' requests and responses; 0 for a quarter of what the process may use.
     pub client_memory_bytes: usize,
     /// Logging.
-    pub log: logging::Options,
+    pub log: telemetry::logging::Options,
     /// Warnings count as errors.
     pub strict: bool,
     /// Warnings to log once logging is configured.

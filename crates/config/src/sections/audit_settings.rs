@@ -2,8 +2,8 @@
 
 use crate::sections::audit_otlp::CollectorOutput;
 use gateway::audit::{Level, OpenOutput, Options, Policy, RequestType, Rule};
-use logging::LogFile;
-use logging::rotation::Rotation;
+use telemetry::logging::LogFile;
+use telemetry::logging::rotation::Rotation;
 use serde::Deserialize;
 use std::io;
 use std::sync::Arc;

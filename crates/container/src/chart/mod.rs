@@ -23,8 +23,8 @@ use tracing::error;
 
 /// Runs the command; `args` are the arguments after `chart`.
 pub(crate) fn run(args: &[String], engines: Engines) -> ExitCode {
-    if let Ok(log) = logging::Options::new("info", "json", vec!["default".into()]) {
-        let _ = logging::init(&log);
+    if let Ok(log) = telemetry::logging::Options::new("info", "json", vec!["default".into()]) {
+        let _ = telemetry::logging::init(&log);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let result = runtime.map_err(|error| error.to_string()).and_then(|runtime| {

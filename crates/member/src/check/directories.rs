@@ -3,7 +3,7 @@
 use super::Report;
 use anyhow::{Context, bail, ensure};
 use config::Config;
-use logging::Output;
+use telemetry::logging::Output;
 use rustix::fs::{Access, access, statvfs};
 use std::path::Path;
 use support::member_dir;

@@ -50,7 +50,7 @@ fn certificates() -> prometheus::Result<Readings> {
 fn dropped_log_lines() -> prometheus::Result<Readings> {
     let help = "Log lines that were dropped because their output was stuck or failed.";
     let dropped = IntCounter::new("quorate_log_dropped_lines_total", help)?;
-    dropped.inc_by(logging::dropped_lines());
+    dropped.inc_by(telemetry::logging::dropped_lines());
     Ok(vec![Box::new(dropped)])
 }
 

@@ -89,7 +89,7 @@ pub fn reraise(signal: i32) -> ExitCode {
 
 /// Like [`reraise`], but never returns. Runs no destructors and no exit handlers: those of RocksDB wait for its compactions.
 pub(crate) fn exit(signal: i32) -> ! {
-    logging::flush();
+    telemetry::logging::flush();
     let status = if reraise(signal) == ExitCode::SUCCESS {
         0
     } else {

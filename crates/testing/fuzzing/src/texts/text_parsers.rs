@@ -25,7 +25,7 @@ pub(crate) fn run(data: &[u8]) -> bool {
         9 => duration(text),
         10 => ctl::grammar::parse_int(text).is_ok(),
         11 => config::feature::Features::parse(text).is_ok(),
-        12 => logging::rotation::Rotation::parse(text).is_ok(),
+        12 => telemetry::logging::rotation::Rotation::parse(text).is_ok(),
         13 => config::value::duration(text).is_some() | config::value::boolean(text).is_some(),
         14 => go::json_string(text).starts_with('"'),
         _ => protocol(text),

@@ -7,8 +7,8 @@ pub mod rotation;
 pub use file::LogFile;
 pub use queue::dropped_lines;
 
-use crate::queue::Queue;
-use crate::rotation::Rotation;
+use crate::logging::queue::Queue;
+use crate::logging::rotation::Rotation;
 use jiff::Timestamp;
 use std::fmt::Write as _;
 use std::io::Write;

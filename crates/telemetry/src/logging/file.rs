@@ -1,6 +1,6 @@
 //! The writer of all log files.
 
-use crate::rotation::{Rotation, Rotator};
+use crate::logging::rotation::{Rotation, Rotator};
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};

@@ -236,7 +236,7 @@ fn compress(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::LogFile;
+    use crate::logging::LogFile;
     use std::io::{Read, Write};
 
     fn rotation(json: &str) -> Rotation {
