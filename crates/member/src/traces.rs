@@ -4,7 +4,7 @@ use anyhow::Context;
 use config::trace_settings::Tracing;
 use telemetry::traces::Tracer;
 use model::MemberId;
-use otlp::{Environment, Exporter, Signal};
+use telemetry::otlp::{Environment, Exporter, Signal};
 use prometheus::Registry;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -21,7 +21,7 @@ pub struct TraceExport {
 impl TraceExport {
     /// Checks the settings. The export itself needs the ID of the member, which is known only after its data was imported.
     pub fn check(settings: &Tracing) -> anyhow::Result<()> {
-        let options = otlp::Options {
+        let options = telemetry::otlp::Options {
             address: settings.address.clone(),
             service_name: settings.service_name.clone(),
             instance_id: String::new(),
@@ -45,7 +45,7 @@ impl TraceExport {
         }
         let from_environment = environment.attribute("service.instance.id").map(str::to_owned);
         let instance_id = settings.instance_id.clone().or(from_environment);
-        let options = otlp::Options {
+        let options = telemetry::otlp::Options {
             address: settings.address.clone(),
             service_name: settings.service_name.clone(),
             instance_id: instance_id.unwrap_or_else(|| member.to_string()),

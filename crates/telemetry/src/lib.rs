@@ -2,3 +2,4 @@
 
 pub mod traces;
 pub mod logging;
+pub mod otlp;

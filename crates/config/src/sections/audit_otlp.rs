@@ -1,8 +1,8 @@
 //! An OpenTelemetry collector as the output of the audit log.
 
-use otlp::log_messages::LogRecord;
-use otlp::messages::{AnyValue, Value};
-use otlp::{LogExporter, text_attribute};
+use telemetry::otlp::log_messages::LogRecord;
+use telemetry::otlp::messages::{AnyValue, Value};
+use telemetry::otlp::{LogExporter, text_attribute};
 use serde::Deserialize;
 use std::io::{self, Write};
 
@@ -16,7 +16,7 @@ pub struct CollectorOutput(LogExporter);
 
 impl CollectorOutput {
     /// Prepares the output. Does not connect yet.
-    pub fn new(options: &otlp::Options) -> io::Result<CollectorOutput> {
+    pub fn new(options: &telemetry::otlp::Options) -> io::Result<CollectorOutput> {
         LogExporter::new(options, "quorate.audit").map(CollectorOutput)
     }
 }

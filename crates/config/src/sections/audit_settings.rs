@@ -76,7 +76,7 @@ impl AuditSettings {
                 "audit.rules has no effect without audit.output".to_owned(),
             ));
         }
-        if self.output.contains("://") && !self.collector().is_some_and(otlp::is_address) {
+        if self.output.contains("://") && !self.collector().is_some_and(telemetry::otlp::is_address) {
             return Err(SettingsError(format!(
                 "audit.output is {:?}, but must be a file name, stdout or otlp://HOST:PORT",
                 self.output
@@ -95,7 +95,7 @@ impl AuditSettings {
             ("", _) => return None,
             ("stdout", _) => Arc::new(|| Ok(Box::new(io::stdout()))),
             (_, Some(address)) => {
-                let options = otlp::Options {
+                let options = telemetry::otlp::Options {
                     address: address.to_owned(),
                     service_name: "quorate".to_owned(),
                     instance_id: member_name.to_owned(),

@@ -1,7 +1,7 @@
 //! Traces of requests in the model of OpenTelemetry: the decision which calls are traced, and a bounded queue of their
 //! spans.
 //!
-//! Callers pass in all times, and the crate `otlp` sends the spans to a collector. [`Tracer`] connects the two.
+//! Callers pass in all times, and the module `telemetry::otlp` sends the spans to a collector. [`Tracer`] connects the two.
 
 mod context;
 mod sampler;

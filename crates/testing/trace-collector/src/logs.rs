@@ -2,8 +2,8 @@
 
 use crate::{BoxFuture, Responder};
 use http::{Request, Response};
-use otlp::log_messages::{ExportLogsServiceRequest, ExportLogsServiceResponse};
-use otlp::messages::Value;
+use telemetry::otlp::log_messages::{ExportLogsServiceRequest, ExportLogsServiceResponse};
+use telemetry::otlp::messages::Value;
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::future::{Ready, ready};

@@ -1,6 +1,6 @@
 //! The messages of OTLP 1.x for traces, as far as members use them.
 //!
-//! The crate opentelemetry-proto has all of them, but depends on OpenTelemetry's SDK. These few need no build script.
+//! The module opentelemetry-proto has all of them, but depends on OpenTelemetry's SDK. These few need no build script.
 
 use prost::{Message, Oneof};
 

@@ -1,6 +1,6 @@
 //! Calls to a collector.
 
-use crate::{Environment, Error};
+use crate::otlp::{Environment, Error};
 use http::Uri;
 use http::uri::PathAndQuery;
 use hyper_util::rt::TokioIo;
@@ -92,7 +92,7 @@ async fn connect_with_tls(uri: Uri, options: Arc<net::tls::Options>) -> io::Resu
     ))
 }
 
-/// Returns whether `address` is valid as [`crate::Options::address`].
+/// Returns whether `address` is valid as [`crate::otlp::Options::address`].
 pub fn is_address(address: &str) -> bool {
     endpoint(address).is_some()
 }

@@ -3,8 +3,8 @@
 mod environment;
 
 use telemetry::traces::{Span, Tracer};
-use otlp::messages::{ExportTracePartialSuccess, ExportTraceServiceResponse};
-use otlp::{Environment, Exporter, Options, Signal};
+use telemetry::otlp::messages::{ExportTracePartialSuccess, ExportTraceServiceResponse};
+use telemetry::otlp::{Environment, Exporter, Options, Signal};
 use prometheus::{Registry, TextEncoder};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

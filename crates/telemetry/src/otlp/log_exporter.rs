@@ -1,12 +1,12 @@
 //! Sends log records to the collector.
 
-use crate::grpc::{Client, chain};
-use crate::log_messages::{
+use crate::otlp::grpc::{Client, chain};
+use crate::otlp::log_messages::{
     EXPORT, ExportLogsServiceRequest, ExportLogsServiceResponse, LogRecord, ResourceLogs, ScopeLogs,
 };
-use crate::messages::{InstrumentationScope, Resource};
-use crate::retry::Retries;
-use crate::{Environment, Options, Signal, encode};
+use crate::otlp::messages::{InstrumentationScope, Resource};
+use crate::otlp::retry::Retries;
+use crate::otlp::{Environment, Options, Signal, encode};
 use std::io;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};

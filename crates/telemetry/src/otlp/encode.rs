@@ -1,7 +1,7 @@
 //! Converts spans to messages.
 
-use crate::messages as pb;
-use telemetry::traces::{Kind, Span, Value};
+use crate::otlp::messages as pb;
+use crate::traces::{Kind, Span, Value};
 use std::time::Duration;
 
 /// Flag of a sampled trace.
@@ -24,7 +24,7 @@ pub(crate) fn request(resource: &pb::Resource, spans: &[Span]) -> pb::ExportTrac
 }
 
 /// Describes this process.
-pub(crate) fn resource(options: &crate::Options, environment: &crate::Environment) -> pb::Resource {
+pub(crate) fn resource(options: &crate::otlp::Options, environment: &crate::otlp::Environment) -> pb::Resource {
     let mut attributes = environment.attributes.clone();
     attributes.insert("service.name".to_owned(), options.service_name.clone());
     attributes.insert("service.instance.id".to_owned(), options.instance_id.clone());

@@ -1,6 +1,6 @@
 //! The messages of OTLP 1.x for logs, as far as members use them.
 
-use crate::messages::{AnyValue, InstrumentationScope, KeyValue, Resource};
+use crate::otlp::messages::{AnyValue, InstrumentationScope, KeyValue, Resource};
 use prost::Message;
 
 /// Method that receives log records.

@@ -1,12 +1,12 @@
 //! Settings from `OTEL_*` variables.
 
-use crate::Running;
+use crate::otlp::Running;
 use http::Request;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use otlp::messages::ExportTraceServiceRequest;
-use otlp::text_attribute;
+use telemetry::otlp::messages::ExportTraceServiceRequest;
+use telemetry::otlp::text_attribute;
 use prost::Message;
 use rustls::pki_types::PrivateKeyDer;
 use std::convert::Infallible;

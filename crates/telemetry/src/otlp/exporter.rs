@@ -1,10 +1,10 @@
 //! The task that sends spans to the collector.
 
-use crate::grpc::{Client, chain};
-use crate::messages::{EXPORT, ExportTraceServiceResponse, Resource};
-use crate::retry::Retries;
-use crate::{Environment, Signal, encode};
-use telemetry::traces::{Span, Tracer};
+use crate::otlp::grpc::{Client, chain};
+use crate::otlp::messages::{EXPORT, ExportTraceServiceResponse, Resource};
+use crate::otlp::retry::Retries;
+use crate::otlp::{Environment, Signal, encode};
+use crate::traces::{Span, Tracer};
 use prometheus::core::Collector;
 use prometheus::{IntCounter, Registry};
 use std::pin::pin;
