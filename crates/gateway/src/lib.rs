@@ -108,7 +108,7 @@ pub use options::{
     Backup, HealthSource, ObservationSource, Options, Resources, SnapshotWriter, StatusExchange,
     StatusSource, WriteBackup,
 };
-pub use rejections::Rejections;
+pub use telemetry::rejections::Rejections;
 pub use serve::serve;
 pub use serve_service::serve_service;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};

@@ -109,7 +109,7 @@ pub struct Resources {
     /// The bytes that the process may use; 0 if unknown.
     pub memory_limit: usize,
     /// Records the rejections of this member, which the peer port shares.
-    pub rejections: Arc<rejections::Rejections>,
+    pub rejections: Arc<telemetry::rejections::Rejections>,
     /// `--console-descriptors`: types of Kubernetes objects.
     pub descriptors: Option<console::Descriptors>,
     /// Directory whose disk is shown. Snapshots for slow clients are buffered there.

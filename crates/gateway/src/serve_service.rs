@@ -21,7 +21,7 @@ use http::{HeaderMap, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full};
 use model::Rejection;
-use rejections::Rejections;
+use telemetry::rejections::Rejections;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;

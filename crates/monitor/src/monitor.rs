@@ -12,7 +12,7 @@ use model::MemberId;
 use node::BoxFuture;
 use parking_lot::Mutex;
 use prometheus::proto::MetricFamily;
-use rejections::Rejections;
+use telemetry::rejections::Rejections;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;

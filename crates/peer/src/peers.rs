@@ -51,7 +51,7 @@ pub struct Options {
     /// hold.
     pub connections_max: usize,
     /// Records the connections that are rejected.
-    pub rejections: Arc<rejections::Rejections>,
+    pub rejections: Arc<telemetry::rejections::Rejections>,
     /// Maximum rate for sending snapshots, in bytes per second; 0 is unlimited.
     pub snapshot_rate: u64,
     /// Registry for the metrics, which must not contain them yet.

@@ -32,7 +32,7 @@ pub(crate) struct Shared {
     pub(crate) request_timeout: Duration,
     pub(crate) message_bytes_max: usize,
     pub(crate) connections_max: usize,
-    pub(crate) rejections: Arc<rejections::Rejections>,
+    pub(crate) rejections: Arc<telemetry::rejections::Rejections>,
     pub(crate) peers: RwLock<HashMap<u64, Arc<PeerConnection>>>,
     /// The raft engine. It is created with this transport, and therefore later.
     pub(crate) inbox: OnceLock<Arc<dyn Inbox>>,

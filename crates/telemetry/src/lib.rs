@@ -3,3 +3,4 @@
 pub mod traces;
 pub mod logging;
 pub mod otlp;
+pub mod rejections;

@@ -8,7 +8,7 @@ use crate::options::Options;
 use crate::shared::Shared;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri, header};
 use support::quoting::Name;
-use rejections::{Kind, Rejected, User, quote_key};
+use telemetry::rejections::{Kind, Rejected, User, quote_key};
 use std::net::IpAddr;
 use url::Url;
 

@@ -19,7 +19,7 @@ use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Rejection};
 use node::BoxFuture;
 use support::quoting::Name;
-use rejections::{Kind, Rejected, User};
+use telemetry::rejections::{Kind, Rejected, User};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Tells the member's [`Rejections`](rejections::Rejections) about calls that lack credentials or a permission.
+//! Tells the member's [`Rejections`](telemetry::rejections::Rejections) about calls that lack credentials or a permission.
 //!
 //! All the work happens after a call has failed, so a successful put or get pays nothing for it.
 
@@ -14,7 +14,7 @@ use model::{KeyRange, Rejection};
 use node::RequestStats;
 use prost::Message;
 use support::quoting::Name;
-use rejections::{Kind, Rejected, User, quote_key};
+use telemetry::rejections::{Kind, Rejected, User, quote_key};
 use tonic::Status;
 
 /// Returns what the client of a failed call lacks, or `None` if the error has another cause.

@@ -9,7 +9,7 @@ use admission::client_identity::{CertificateName, ClientIdentity};
 use admission::memory::{Charge, ConnectionMemory, MemoryAccount};
 use monitor::{CertificateUse, ClientCertificates};
 use parking_lot::Mutex;
-use rejections::Rejections;
+use telemetry::rejections::Rejections;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use tokio::sync::watch;

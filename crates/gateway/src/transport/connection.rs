@@ -12,7 +12,7 @@ use crate::socket::{Accepted, AllowedProtocols, ClientCertificate, Handshake, So
 use admission::client_identity::ClientIdentity;
 use admission::memory::{Charge, ConnectionMemory};
 use net::SendQueue;
-use rejections::Port;
+use telemetry::rejections::Port;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;

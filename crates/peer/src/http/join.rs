@@ -21,7 +21,7 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
-use rejections::{Port, Rejections};
+use telemetry::rejections::{Port, Rejections};
 use startup::{Caller, StartupState};
 use std::collections::BTreeSet;
 use std::convert::Infallible;

@@ -11,7 +11,7 @@ use crate::proof::wire::{self, Standing, UNPROVEN};
 use crate::snapshot::fetch;
 use http::{Extensions, HeaderMap, Request, Response, StatusCode};
 use hyper::body::Incoming;
-use rejections::Port;
+use telemetry::rejections::Port;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;

@@ -10,7 +10,7 @@ use http::Request;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use rejections::{Port, Rejections};
+use telemetry::rejections::{Port, Rejections};
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;

@@ -254,7 +254,7 @@ pub struct Node {
     pub reports: Arc<peer::Reports>,
     pub network: Arc<Network>,
     pub dir: TempDir,
-    pub rejections: Arc<::rejections::Rejections>,
+    pub rejections: Arc<telemetry::rejections::Rejections>,
 }
 
 impl Node {

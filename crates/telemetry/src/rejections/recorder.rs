@@ -1,9 +1,9 @@
 //! Writes rejections to the log, and passes them on to the timeline.
 
-use crate::client::{Client, Kind, Port, Rejected, User};
-use crate::dead_tokens::DeadTokens;
-use crate::log_limit::{Detail, LogLimit};
-use crate::recent::RecentClients;
+use crate::rejections::client::{Client, Kind, Port, Rejected, User};
+use crate::rejections::dead_tokens::DeadTokens;
+use crate::rejections::log_limit::{Detail, LogLimit};
+use crate::rejections::recent::RecentClients;
 use support::fair_table::Sender;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
@@ -183,8 +183,8 @@ impl fmt::Debug for Rejections {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log_limit::{LOG_INTERVAL, LOGGED_MAX, SIMILAR_MAX};
-    use crate::recent::{FAILURES_MIN, FORGOTTEN_AFTER};
+    use crate::rejections::log_limit::{LOG_INTERVAL, LOGGED_MAX, SIMILAR_MAX};
+    use crate::rejections::recent::{FAILURES_MIN, FORGOTTEN_AFTER};
     use support::quoting::Name;
     use std::sync::Arc;
 

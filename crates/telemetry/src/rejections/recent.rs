@@ -1,6 +1,6 @@
 //! Counts the failures of each client.
 
-use crate::client::Client;
+use crate::rejections::client::Client;
 use support::fair_table::crowding;
 use std::cmp::Reverse;
 use std::collections::VecDeque;

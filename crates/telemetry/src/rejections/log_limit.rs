@@ -1,6 +1,6 @@
 //! Decides which failures get a line in the log, and with it an event.
 
-use crate::client::Client;
+use crate::rejections::client::Client;
 use support::fair_table::crowding;
 use support::quoting::Name;
 use std::collections::HashMap;
