@@ -4,3 +4,5 @@ pub mod traces;
 pub mod logging;
 pub mod otlp;
 pub mod rejections;
+#[cfg(feature = "collector")]
+pub mod collector;

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tonic::Status;
-use trace_collector::{Collector, Responder};
+use telemetry::collector::{Collector, Responder};
 
 /// An exporter that runs in the background.
 struct Running {

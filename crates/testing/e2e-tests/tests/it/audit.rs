@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use trace_collector::{Code, Collector, Status};
+use telemetry::collector::{Code, Collector, Status};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 

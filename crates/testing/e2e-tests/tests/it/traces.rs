@@ -3,7 +3,7 @@
 use e2e_tests::{Setup, get};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use trace_collector::{Collector, ReceivedSpan};
+use telemetry::collector::{Collector, ReceivedSpan};
 
 /// Returns the members that have added a span to each trace, by trace.
 fn members_by_trace(spans: &[ReceivedSpan]) -> BTreeMap<&[u8], BTreeSet<&str>> {

@@ -1,9 +1,9 @@
 //! The collector's service for log records.
 
-use crate::{BoxFuture, Responder};
+use crate::collector::{BoxFuture, Responder};
 use http::{Request, Response};
-use telemetry::otlp::log_messages::{ExportLogsServiceRequest, ExportLogsServiceResponse};
-use telemetry::otlp::messages::Value;
+use crate::otlp::log_messages::{ExportLogsServiceRequest, ExportLogsServiceResponse};
+use crate::otlp::messages::Value;
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::future::{Ready, ready};

@@ -3,7 +3,7 @@
 mod logs;
 
 use http::{Request, Response};
-use telemetry::otlp::messages::{EXPORT, ExportTraceServiceRequest, ExportTraceServiceResponse, Span, Value};
+use crate::otlp::messages::{EXPORT, ExportTraceServiceRequest, ExportTraceServiceResponse, Span, Value};
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -148,7 +148,7 @@ fn spans(request: ExportTraceServiceRequest) -> impl Iterator<Item = ReceivedSpa
     })
 }
 
-fn text(attributes: &[telemetry::otlp::messages::KeyValue], key: &str) -> String {
+fn text(attributes: &[crate::otlp::messages::KeyValue], key: &str) -> String {
     let attribute = attributes.iter().find(|attribute| attribute.key == key);
     let value = attribute.and_then(|attribute| attribute.value.clone()?.value);
     match value {
