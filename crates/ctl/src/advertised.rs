@@ -1,8 +1,8 @@
 //! Finds the advertised URLs at which this machine reaches the members.
 
 use crate::advice::plain;
-use client::pb::etcdserverpb::{Member, StatusRequest, StatusResponse};
-use client::{Client, Options};
+use rpc_client::pb::etcdserverpb::{Member, StatusRequest, StatusResponse};
+use rpc_client::{Client, Options};
 use futures::future::{join_all, select_ok};
 use http::Uri;
 use std::net::IpAddr;

@@ -3,12 +3,12 @@
 use crate::exit::Failure;
 use crate::replay::Replay;
 use bytes::Bytes;
-use client::Client;
-use client::pb::etcdserverpb::{
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::{
     HashKvRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse, StatusRequest, TxnRequest,
 };
-use client::pb::mvccpb::KeyValue;
-use client::pb::quorate::attribution::v1::{DescribeChangeRequest, DescribeChangeResponse};
+use rpc_client::pb::mvccpb::KeyValue;
+use rpc_client::pb::quorate::attribution::v1::{DescribeChangeRequest, DescribeChangeResponse};
 use model::{Code, KeyRange, Rejection, sentences};
 use prost::Message;
 use restore_prefix::{CallError, Cluster, EventVisitor, History, Kv, Revisions};
@@ -22,7 +22,7 @@ pub struct BlockingClient {
     pub(crate) client: Client,
     runtime: Handle,
     /// Shared with clones.
-    last_error: Arc<Mutex<Option<client::Error>>>,
+    last_error: Arc<Mutex<Option<rpc_client::Error>>>,
 }
 
 impl BlockingClient {
@@ -56,11 +56,11 @@ impl BlockingClient {
         }
     }
 
-    fn call<T>(&self, call: impl Future<Output = client::Result<T>>) -> Result<T, CallError> {
+    fn call<T>(&self, call: impl Future<Output = rpc_client::Result<T>>) -> Result<T, CallError> {
         self.runtime.block_on(call).map_err(|error| self.convert(error))
     }
 
-    fn convert(&self, error: client::Error) -> CallError {
+    fn convert(&self, error: rpc_client::Error) -> CallError {
         let certain = [
             Rejection::Compacted,
             Rejection::FutureRevision,
@@ -83,7 +83,7 @@ impl Cluster for BlockingClient {
             .block_on(self.client.range(request))
             .map_err(|error| match error {
                 // The client's own limit. A rate limit of the server is ResourceExhausted, and etcd's rejections have known texts.
-                client::Error::Rejected { code, .. }
+                rpc_client::Error::Rejected { code, .. }
                     if can_shrink
                         && code as i32 == Code::OutOfRange as i32
                         && error.rejection().is_none() =>
@@ -98,7 +98,7 @@ impl Cluster for BlockingClient {
         match self.runtime.block_on(self.client.txn(request)) {
             Ok(response) => Ok((response.succeeded).then(|| crate::context::revision(&response.header))),
             // A request far above the server's limit. An exceeded quota has the same code.
-            Err(client::Error::Rejected { message, .. })
+            Err(rpc_client::Error::Rejected { message, .. })
                 if sentences::reports_oversized_message(&message) =>
             {
                 Err(CallError::Rejected(Rejection::RequestTooLarge))
@@ -157,7 +157,7 @@ impl History for BlockingClient {
             Ok(Ok(()))
         };
         self.runtime.block_on(replay).map_err(|error| match error {
-            client::Error::WatchEnded(end) if end.compact_revision > 0 => {
+            rpc_client::Error::WatchEnded(end) if end.compact_revision > 0 => {
                 CallError::Rejected(Rejection::Compacted)
             }
             error => self.convert(error),

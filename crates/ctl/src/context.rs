@@ -4,8 +4,8 @@ use crate::exit::{Failure, Result};
 use crate::global_flags::{Global, show_flags};
 use crate::go;
 use crate::print::{Format, Printer, Report, Summary};
-use client::pb::etcdserverpb::{Member, MemberListRequest, ResponseHeader};
-use client::{Client, ConnectionFailure, Options, Tls};
+use rpc_client::pb::etcdserverpb::{Member, MemberListRequest, ResponseHeader};
+use rpc_client::{Client, ConnectionFailure, Options, Tls};
 use std::fmt::Display;
 use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
@@ -128,7 +128,7 @@ impl Context {
     async fn client_among(&self, endpoints: Vec<String>, purpose: Purpose) -> Result<Client> {
         let connected = self.connect(endpoints, purpose).await;
         connected.map_err(|error| {
-            if !matches!(error, client::Error::Unreachable(_)) {
+            if !matches!(error, rpc_client::Error::Unreachable(_)) {
                 return connect_failure(error);
             }
             let advice = crate::advice::of_unreachable(&error, self.endpoints_given);
@@ -143,7 +143,7 @@ impl Context {
 
     /// Returns the endpoints that are valid addresses, or all if there is none.
     fn valid_endpoints(&self) -> Vec<String> {
-        let error = |endpoint: &String| client::Endpoint::parse(endpoint).err();
+        let error = |endpoint: &String| rpc_client::Endpoint::parse(endpoint).err();
         let mut endpoints = self.endpoints.clone();
         if endpoints.iter().any(|endpoint| error(endpoint).is_none()) {
             endpoints.retain(|endpoint| {
@@ -169,7 +169,7 @@ impl Context {
     }
 
     /// Connects to one endpoint. The inner error concerns only this endpoint, and is for a report about all of them.
-    pub async fn client_at(&self, endpoint: &str, purpose: Purpose) -> Result<Result<Client, client::Error>> {
+    pub async fn client_at(&self, endpoint: &str, purpose: Purpose) -> Result<Result<Client, rpc_client::Error>> {
         match self.connect(vec![endpoint.to_owned()], purpose).await {
             Err(error) if !error.is_transient() && !error.is(model::Rejection::NotSupportedForLearner) => {
                 Err(connect_failure(error))
@@ -198,10 +198,10 @@ impl Context {
 
     /// Returns the metrics of an endpoint.
     pub async fn metrics(&self, endpoint: &str) -> std::io::Result<String> {
-        tokio::time::timeout(self.timeout, client::metrics(endpoint, &self.options)).await?
+        tokio::time::timeout(self.timeout, rpc_client::metrics(endpoint, &self.options)).await?
     }
 
-    async fn connect(&self, endpoints: Vec<String>, purpose: Purpose) -> client::Result<Client> {
+    async fn connect(&self, endpoints: Vec<String>, purpose: Purpose) -> rpc_client::Result<Client> {
         let options = Options {
             endpoints,
             ..self.options.clone()
@@ -214,7 +214,7 @@ impl Context {
     }
 
     /// Waits for an endpoint to listen, as long as etcdctl does. Start scripts run their first command right after the server.
-    async fn await_member(&self, options: &Options, purpose: Purpose) -> client::Result<Client> {
+    async fn await_member(&self, options: &Options, purpose: Purpose) -> rpc_client::Result<Client> {
         let patience = match purpose {
             _ if options.credentials.is_some() => options.dial_timeout,
             Purpose::Patient(patience) => patience,
@@ -336,13 +336,13 @@ async fn discovered(global: &Global) -> Result<Vec<String>> {
 }
 
 /// Returns whether no endpoint has accepted a connection, for a reason that waiting can cure.
-fn may_be_starting(error: &client::Error) -> bool {
+fn may_be_starting(error: &rpc_client::Error) -> bool {
     use ConnectionFailure::{CertificateRejected, CertificateRequired, ServerLacksTls, UntrustedServer};
     let is_misconfigured = matches!(
         error.connection_failure(),
         Some(ServerLacksTls | CertificateRequired | CertificateRejected | UntrustedServer)
     );
-    matches!(error, client::Error::Unreachable(_)) && !is_misconfigured
+    matches!(error, rpc_client::Error::Unreachable(_)) && !is_misconfigured
 }
 
 fn bulk_options(mut options: Options) -> Options {
@@ -357,9 +357,9 @@ fn bulk_options(mut options: Options) -> Options {
     options
 }
 
-fn connect_failure(error: client::Error) -> Failure {
+fn connect_failure(error: rpc_client::Error) -> Failure {
     match error {
-        client::Error::Endpoint { .. } | client::Error::Certificate { .. } => Failure::settings(error),
+        rpc_client::Error::Endpoint { .. } | rpc_client::Error::Certificate { .. } => Failure::settings(error),
         _ => Failure::of_connection(error),
     }
 }

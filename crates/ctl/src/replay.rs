@@ -1,8 +1,8 @@
 //! Reads past changes through a watch, which is the only way that etcd's API offers.
 
 use bytes::Bytes;
-use client::pb::etcdserverpb::{RangeRequest, WatchCreateRequest};
-use client::{Client, Watcher, kv};
+use rpc_client::pb::etcdserverpb::{RangeRequest, WatchCreateRequest};
+use rpc_client::{Client, Watcher, kv};
 use model::{KeyRange, Rejection};
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -37,7 +37,7 @@ impl Replay {
         range: &KeyRange,
         revisions: RangeInclusive<i64>,
         prev_kv: bool,
-    ) -> client::Result<Replay> {
+    ) -> rpc_client::Result<Replay> {
         let probe = RangeRequest {
             key: range.start().clone(),
             revision: *revisions.start(),
@@ -75,7 +75,7 @@ impl Replay {
     }
 
     /// Returns the next event, or `None` after the last revision.
-    pub(crate) async fn event(&mut self) -> client::Result<Option<kv::Event>> {
+    pub(crate) async fn event(&mut self) -> rpc_client::Result<Option<kv::Event>> {
         let mut heard = Instant::now();
         let mut pause = PROGRESS_PAUSE;
         loop {
@@ -93,7 +93,7 @@ impl Replay {
             }
             let Ok(response) = tokio::time::timeout(pause, self.watcher.next()).await else {
                 if heard.elapsed() >= SILENCE_MAX {
-                    return Err(client::Error::Timeout);
+                    return Err(rpc_client::Error::Timeout);
                 }
                 // The timeout also cancels the opening of the stream, which takes longer with a distant member.
                 pause += PROGRESS_PAUSE;
@@ -103,7 +103,7 @@ impl Replay {
             let response = match response {
                 // A recovery has skipped the first revision. Only a watch from before that gap passes it. Or the first
                 // revision has lost its previous versions.
-                Err(client::Error::WatchEnded(end))
+                Err(rpc_client::Error::WatchEnded(end))
                     if (self.request.start_revision + 1..=self.restart_max)
                         .contains(&end.compact_revision) =>
                 {

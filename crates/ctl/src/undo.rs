@@ -2,9 +2,9 @@
 
 use crate::shell;
 use bytes::Bytes;
-use client::Client;
-use client::pb::etcdserverpb::RangeRequest;
-use client::pb::quorate::attribution::v1::{DescribeChangeRequest, DescribeChangeResponse};
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::RangeRequest;
+use rpc_client::pb::quorate::attribution::v1::{DescribeChangeRequest, DescribeChangeResponse};
 use model::KeyRange;
 use restore_prefix::Revisions;
 

@@ -4,7 +4,7 @@ use crate::addresses::{MEMBERS, Network, Ports};
 use crate::directory::Directory;
 use crate::member::{Member, POLL, State};
 use crate::process;
-use client::{Client, Options};
+use rpc_client::{Client, Options};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

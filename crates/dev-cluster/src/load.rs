@@ -1,9 +1,9 @@
 //! Generated traffic with a low, steady rate and a bounded size on disk.
 
-use client::pb::etcdserverpb::{
+use rpc_client::pb::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, WatchCreateRequest,
 };
-use client::{Client, Session, kv};
+use rpc_client::{Client, Session, kv};
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
@@ -74,7 +74,7 @@ impl Load {
     }
 
     /// Stops the traffic and deletes its keys.
-    pub async fn stop(mut self) -> client::Result<()> {
+    pub async fn stop(mut self) -> rpc_client::Result<()> {
         self.tasks.shutdown().await;
         let request = DeleteRangeRequest {
             key: PREFIX.into(),
@@ -115,7 +115,7 @@ impl Counts {
     }
 
     /// Counts a success under `kind`. Counts an error as such, and then pauses.
-    async fn add<T>(&self, kind: &AtomicU64, result: client::Result<T>) {
+    async fn add<T>(&self, kind: &AtomicU64, result: rpc_client::Result<T>) {
         match result {
             Ok(_) => _ = kind.fetch_add(1, Ordering::Relaxed),
             Err(_) => {

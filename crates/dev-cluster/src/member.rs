@@ -2,8 +2,8 @@
 
 use crate::child;
 use crate::process::{Phase, Process};
-use client::pb::etcdserverpb::StatusRequest;
-use client::{Client, Options};
+use rpc_client::pb::etcdserverpb::StatusRequest;
+use rpc_client::{Client, Options};
 use rustix::process::Signal;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -168,7 +168,7 @@ impl Member {
         self.wait_for(async {
             loop {
                 match self.client.status(StatusRequest {}).await {
-                    Err(error) if error.is_unavailable() || matches!(error, client::Error::Timeout) => {}
+                    Err(error) if error.is_unavailable() || matches!(error, rpc_client::Error::Timeout) => {}
                     // With authentication, a rejection is a response, too.
                     _ => return,
                 }
@@ -210,7 +210,7 @@ impl Member {
 
     /// Reads the role from the metrics: with authentication enabled, the status requires a user.
     async fn role(&self) -> std::io::Result<State> {
-        let text = client::metrics(&self.client_url, &Options::default()).await?;
+        let text = rpc_client::metrics(&self.client_url, &Options::default()).await?;
         let is_set = |gauge: &str| text.lines().any(|line| line.strip_prefix(gauge) == Some(" 1"));
         Ok(if is_set("etcd_server_is_leader") {
             State::Leader

@@ -4,9 +4,9 @@ use crate::cluster::Cluster;
 use crate::completion::{Candidates, candidates};
 use crate::line::{Typed, quoted};
 use crate::session::{Outcome, Session};
-use client::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
-use client::pb::etcdserverpb::{RangeRequest, RangeResponse};
-use client::{Client, kv};
+use rpc_client::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
+use rpc_client::pb::etcdserverpb::{RangeRequest, RangeResponse};
+use rpc_client::{Client, kv};
 use rustyline::completion::{Completer, Pair};
 use rustyline::error::ReadlineError;
 use rustyline::highlight::Highlighter;
@@ -123,7 +123,7 @@ impl Helper for PromptHelper {}
 
 /// Returns the first keys that begin with `prefix`, and the last one. The common prefix of these is common to all keys
 /// between them too, so the editor can complete it.
-async fn keys(client: &Client, prefix: &str) -> client::Result<Vec<String>> {
+async fn keys(client: &Client, prefix: &str) -> rpc_client::Result<Vec<String>> {
     let key = if prefix.is_empty() { "\0" } else { prefix };
     let request = RangeRequest {
         key: key.to_owned().into(),
@@ -149,7 +149,7 @@ async fn keys(client: &Client, prefix: &str) -> client::Result<Vec<String>> {
 }
 
 /// Returns the keys that are valid UTF-8.
-fn names(response: &RangeResponse) -> client::Result<Vec<String>> {
+fn names(response: &RangeResponse) -> rpc_client::Result<Vec<String>> {
     let found = kv::key_values(&response.kvs)?;
     Ok(found
         .into_iter()

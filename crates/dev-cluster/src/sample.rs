@@ -1,7 +1,7 @@
 //! A small data set with something for every page of the console.
 
-use client::Client;
-use client::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use lease::lock::Queue;
 use model::LeaseId;
 
@@ -30,7 +30,7 @@ const VALUES: &[(&str, &str)] = &[
 ];
 
 /// Writes the keys, and returns a description of them.
-pub async fn write(client: &Client) -> client::Result<String> {
+pub async fn write(client: &Client) -> rpc_client::Result<String> {
     let put = |key: String, value: String, lease| {
         client.put(PutRequest {
             key: format!("{PREFIX}{key}").into(),

@@ -9,7 +9,7 @@ use crate::line;
 use crate::load::{self, Load};
 use crate::output::{print_error, print_line};
 use crate::sample;
-use client::Client;
+use rpc_client::Client;
 use std::io::{IsTerminal, Read, Seek, SeekFrom};
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;

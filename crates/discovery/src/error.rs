@@ -53,7 +53,7 @@ pub enum Error {
     Rejected(String),
     /// A request to the discovery cluster failed.
     #[error(transparent)]
-    Client(#[from] client::Error),
+    Client(#[from] rpc_client::Error),
 }
 
 /// Result of discovery.

@@ -8,7 +8,7 @@
 
 use crate::{Error, Result};
 use bytes::Bytes;
-use client::{Client, kv};
+use rpc_client::{Client, kv};
 use model::pb::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest};
 use std::future::Future;
 use std::time::Duration;
@@ -217,7 +217,7 @@ mod tests {
             async move {
                 match attempt {
                     1 => Err(Error::Service("asleep".into())),
-                    2 => Err(Error::Client(client::Error::Timeout)),
+                    2 => Err(Error::Client(rpc_client::Error::Timeout)),
                     _ => Err::<(), _>(Error::SizeNotFound),
                 }
             }

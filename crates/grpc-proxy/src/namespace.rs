@@ -1,7 +1,7 @@
 //! `--namespace`: a prefix that the proxy adds to the keys of requests and removes from those of responses.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use client::kv::prefix_end;
+use rpc_client::kv::prefix_end;
 use model::Rejection;
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::response_op::Response;

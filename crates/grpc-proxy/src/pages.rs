@@ -134,7 +134,7 @@ async fn check_proxy(proxy: &Arc<Proxy>) -> Result<(), String> {
 
 /// Returns the metrics of the member that the proxy uses.
 async fn cluster_metrics(proxy: &Proxy) -> std::io::Result<String> {
-    client::metrics(
+    rpc_client::metrics(
         proxy.upstream.failover().current().address(),
         proxy.upstream.options(),
     )

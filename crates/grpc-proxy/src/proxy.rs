@@ -17,7 +17,7 @@ use tokio::time::Instant;
 /// Settings of a proxy.
 pub struct Options {
     /// The cluster: endpoints, TLS, limits and pings.
-    pub cluster: client::Options,
+    pub cluster: rpc_client::Options,
     /// Time between updates of the endpoints from the cluster's member list; zero to keep them.
     pub sync_interval: Duration,
     /// Prefix for all keys.

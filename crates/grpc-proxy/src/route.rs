@@ -96,9 +96,9 @@ mod tests {
     async fn methods_with_keys_have_a_handler_or_are_refused() {
         let member = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = Proxy::new(Options {
-            cluster: client::Options {
+            cluster: rpc_client::Options {
                 endpoints: vec![member.local_addr().unwrap().to_string()],
-                ..client::Options::default()
+                ..rpc_client::Options::default()
             },
             sync_interval: Duration::ZERO,
             namespace: "team/".into(),

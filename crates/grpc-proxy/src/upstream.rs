@@ -2,8 +2,8 @@
 
 use crate::liveness::Liveness;
 use api::status::rejected;
-pub use client::Retry;
-use client::{ChannelPool, Client, Failover, Link, Options, PooledChannel};
+pub use rpc_client::Retry;
+use rpc_client::{ChannelPool, Client, Failover, Link, Options, PooledChannel};
 use http::{Request, Response};
 use model::Rejection;
 use model::pb::etcdserverpb::ResponseHeader;
@@ -74,7 +74,7 @@ pub struct Member {
 }
 
 impl Member {
-    fn new(address: &str, options: &Options) -> Result<Member, client::Error> {
+    fn new(address: &str, options: &Options) -> Result<Member, rpc_client::Error> {
         let pool = |lane: Lane| ChannelPool::new(address, options, lane.calls_max(), lane.window());
         Ok(Member {
             pools: [pool(Lane::Waiting)?, pool(Lane::Relayed)?, pool(Lane::Bulk)?],
@@ -88,7 +88,7 @@ pub type Connection = Arc<Link<Member>>;
 
 impl Upstream {
     /// Prepares the connections. They are opened by the first request.
-    pub fn new(options: Options) -> Result<Upstream, client::Error> {
+    pub fn new(options: Options) -> Result<Upstream, rpc_client::Error> {
         let mut addresses = options.endpoints.clone();
         // Proxies with the same flags distribute themselves over the members.
         addresses.shuffle(&mut rand::rng());
@@ -100,13 +100,13 @@ impl Upstream {
     }
 
     /// Replaces the endpoints. Connections to those that remain are kept. Returns whether anything changed.
-    pub fn set_endpoints(&self, addresses: &[String]) -> Result<bool, client::Error> {
+    pub fn set_endpoints(&self, addresses: &[String]) -> Result<bool, rpc_client::Error> {
         let member = |address: &str| Member::new(address, &self.options);
         self.failover.set_addresses(addresses, &self.options, member)
     }
 
     /// Returns a client with connections of its own, for requests of the proxy itself.
-    pub async fn client(&self) -> Result<Client, client::Error> {
+    pub async fn client(&self) -> Result<Client, rpc_client::Error> {
         let options = Options {
             endpoints: self.failover.addresses(),
             ..self.options.clone()
@@ -201,8 +201,8 @@ pub fn connection_failure(status: Status) -> Status {
     if status.source().is_none() {
         return status;
     }
-    match client::Error::from(status) {
-        client::Error::Rejected { message, .. } => Status::unavailable(message),
+    match rpc_client::Error::from(status) {
+        rpc_client::Error::Rejected { message, .. } => Status::unavailable(message),
         error => Status::deadline_exceeded(error.to_string()),
     }
 }

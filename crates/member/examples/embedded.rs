@@ -21,16 +21,16 @@ fn main() -> anyhow::Result<()> {
     member.wait_until_ready(Duration::from_secs(30))?;
 
     let response = tokio::runtime::Runtime::new()?.block_on(async {
-        let options = client::Options {
+        let options = rpc_client::Options {
             endpoints: vec!["127.0.0.1:22379".to_owned()],
-            ..client::Options::default()
+            ..rpc_client::Options::default()
         };
         let request = PutRequest {
             key: "greeting".into(),
             value: "hello".into(),
             ..PutRequest::default()
         };
-        client::Client::connect(options).await?.put(request).await
+        rpc_client::Client::connect(options).await?.put(request).await
     })?;
     println!(
         "written at revision {}",

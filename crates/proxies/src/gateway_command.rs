@@ -1,7 +1,7 @@
 //! `quorate gateway start`: a TCP proxy in front of a cluster, for clients that know only one address.
 
 use crate::tcp_proxy::TcpProxy;
-use client::{Tls, tls_config};
+use rpc_client::{Tls, tls_config};
 use config::arguments::start_command;
 use config::command_line;
 use config::flag::Flag;

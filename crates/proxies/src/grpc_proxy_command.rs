@@ -148,7 +148,7 @@ fn registration(values: &Values) -> Result<Registration, String> {
 }
 
 /// Reads the flags for connections to the cluster, and finds the members if a domain is given.
-async fn cluster(values: &Values) -> Result<client::Options, String> {
+async fn cluster(values: &Values) -> Result<rpc_client::Options, String> {
     let search = Search {
         domain: values.discovery_srv.clone(),
         suffix: values.discovery_srv_name.clone(),
@@ -171,7 +171,7 @@ async fn cluster(values: &Values) -> Result<client::Options, String> {
     if insecure_skip_verify {
         warn!("--insecure-skip-tls-verify: accepting any certificate of a member; use this only for tests");
     }
-    let tls = client::Tls {
+    let tls = rpc_client::Tls {
         trusted_ca: value::path(&values.cacert),
         identity: identity.map(|pair| (pair.certificate, pair.key)),
         server_name: None,
@@ -182,9 +182,9 @@ async fn cluster(values: &Values) -> Result<client::Options, String> {
         Ok(0) | Err(_) => default,
         Ok(bytes) => bytes,
     };
-    let defaults = client::Options::default();
+    let defaults = rpc_client::Options::default();
     let ping_interval = values.dial_keepalive_time;
-    Ok(client::Options {
+    Ok(rpc_client::Options {
         endpoints,
         dial_timeout: DIAL_TIMEOUT,
         keep_alive: (!ping_interval.is_zero())

@@ -2,7 +2,7 @@
 
 use crate::revocation::{OwnedLease, Revocations};
 use crate::{Error, Result};
-use client::{Lane, Options, Outcome};
+use rpc_client::{Lane, Options, Outcome};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use std::time::Duration;
 /// A client of a Quorate or etcd cluster. It is cheap to clone, and clones share their connections and their login.
 #[derive(Clone)]
 pub struct Client {
-    pub(crate) raw: client::Client,
+    pub(crate) raw: rpc_client::Client,
     revocations: Arc<Revocations>,
     pub(crate) ttl_seconds: u32,
 }
@@ -46,7 +46,7 @@ impl Client {
     /// # Ok(()) }
     /// ```
     pub async fn connect_with(options: Options) -> Result<Client> {
-        Ok(client::Client::connect_to_any(Options {
+        Ok(rpc_client::Client::connect_to_any(Options {
             connect_first: true,
             ..options
         })
@@ -71,7 +71,7 @@ impl Client {
     }
 
     /// Returns the underlying client, which has transactions, administration and every other call of etcd's API.
-    pub fn raw(&self) -> &client::Client {
+    pub fn raw(&self) -> &rpc_client::Client {
         &self.raw
     }
 
@@ -84,17 +84,17 @@ impl Client {
     }
 
     /// Repeats a small call for as long as its error is transient. It must be safe to execute twice.
-    pub(crate) async fn persist<A, F>(&self, call: impl FnMut() -> F) -> client::Result<A>
+    pub(crate) async fn persist<A, F>(&self, call: impl FnMut() -> F) -> rpc_client::Result<A>
     where
-        F: Future<Output = client::Result<A>>,
+        F: Future<Output = rpc_client::Result<A>>,
     {
         self.raw.persist(Lane::Ordinary, call).await
     }
 
     /// Sends a write, and tells from its failure whether it may have been applied.
-    pub(crate) async fn write<A, F>(&self, call: impl FnOnce(client::Client) -> F) -> Result<A>
+    pub(crate) async fn write<A, F>(&self, call: impl FnOnce(rpc_client::Client) -> F) -> Result<A>
     where
-        F: Future<Output = client::Result<A>>,
+        F: Future<Output = rpc_client::Result<A>>,
     {
         let raw = self.raw.with_own_outcome();
         call(raw.clone())
@@ -109,8 +109,8 @@ impl Client {
     }
 }
 
-impl From<client::Client> for Client {
-    fn from(raw: client::Client) -> Client {
+impl From<rpc_client::Client> for Client {
+    fn from(raw: rpc_client::Client) -> Client {
         Client {
             revocations: Revocations::new(&raw),
             raw,

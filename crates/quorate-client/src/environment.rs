@@ -1,7 +1,7 @@
 //! Options from etcdctl's environment variables.
 
 use crate::{Error, Result};
-use client::{Options, Tls};
+use rpc_client::{Options, Tls};
 
 pub(crate) fn options(variable: impl Fn(&str) -> Option<String>) -> Result<Options> {
     let read = |name: &str| variable(name).filter(|value| !value.is_empty());

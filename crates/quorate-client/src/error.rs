@@ -39,7 +39,7 @@ pub enum Error {
     },
     /// Anything else, such as a value that is too large or a certificate that cannot be read.
     #[error(transparent)]
-    Other(client::Error),
+    Other(rpc_client::Error),
 }
 
 impl Error {
@@ -51,14 +51,14 @@ impl Error {
     }
 }
 
-impl From<client::Error> for Error {
-    fn from(error: client::Error) -> Error {
+impl From<rpc_client::Error> for Error {
+    fn from(error: rpc_client::Error) -> Error {
         let text = error.to_string();
         // The errors of watches have a status code before the message.
         let is = |rejection: Rejection| text.ends_with(rejection.message());
         match error {
-            client::Error::SessionExpired => Error::LockLost,
-            client::Error::Timeout => Error::Unavailable("no response in time".to_owned()),
+            rpc_client::Error::SessionExpired => Error::LockLost,
+            rpc_client::Error::Timeout => Error::Unavailable("no response in time".to_owned()),
             _ if error.is_transient() => Error::Unavailable(text),
             _ if error.is(Rejection::Compacted) => Error::HistoryLost,
             _ if is(Rejection::PermissionDenied) => Error::PermissionDenied,

@@ -27,8 +27,8 @@ impl KeyValue {
         KeyValue(packed.into())
     }
 
-    pub(crate) fn decode(encoded: &Bytes) -> client::Result<KeyValue> {
-        Ok(KeyValue::new(&client::kv::key_value(encoded)?))
+    pub(crate) fn decode(encoded: &Bytes) -> rpc_client::Result<KeyValue> {
+        Ok(KeyValue::new(&rpc_client::kv::key_value(encoded)?))
     }
 
     /// Returns the whole key, including any prefix.
@@ -113,8 +113,8 @@ pub enum Event {
 }
 
 impl Event {
-    pub(crate) fn decode(encoded: &Bytes) -> client::Result<Event> {
-        let event = client::kv::event(encoded)?;
+    pub(crate) fn decode(encoded: &Bytes) -> rpc_client::Result<Event> {
+        let event = rpc_client::kv::event(encoded)?;
         Ok(match event.kind {
             EventType::Put => Event::Put(KeyValue::new(&event.kv)),
             EventType::Delete => Event::Delete(KeyValue::new(&event.kv)),

@@ -2,7 +2,7 @@
 
 use crate::{Client, KeyValue, Result, Snapshot};
 use bytes::Bytes;
-use client::Lane;
+use rpc_client::Lane;
 use model::pb::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{
@@ -86,7 +86,7 @@ impl Client {
     }
 
     /// Returns a key, and the cluster's revision.
-    pub(crate) async fn read(&self, key: Bytes) -> client::Result<(Option<KeyValue>, i64)> {
+    pub(crate) async fn read(&self, key: Bytes) -> rpc_client::Result<(Option<KeyValue>, i64)> {
         let response = self
             .raw
             .range(RangeRequest {
@@ -101,7 +101,7 @@ impl Client {
     }
 
     /// Returns the cluster's revision. Needs only the permission to read `range`.
-    pub(crate) async fn revision(&self, range: &KeyRange) -> client::Result<i64> {
+    pub(crate) async fn revision(&self, range: &KeyRange) -> rpc_client::Result<i64> {
         let request = RangeRequest {
             key: range.start().clone(),
             count_only: true,
@@ -116,7 +116,7 @@ impl Client {
         range: &KeyRange,
         previous: &Snapshot,
         outage: Outage,
-    ) -> client::Result<Snapshot> {
+    ) -> rpc_client::Result<Snapshot> {
         let mut request = RangeRequest {
             key: range.start().clone(),
             range_end: range.range_end(),
@@ -135,7 +135,7 @@ impl Client {
                 Outage::Outlast => self.raw.persist(Lane::Bulk, read).await,
             };
             let is_gone =
-                |error: &client::Error| error.is(Rejection::Compacted) || error.is(Rejection::FutureRevision);
+                |error: &rpc_client::Error| error.is(Rejection::Compacted) || error.is(Rejection::FutureRevision);
             // After an outage, the revision may be that of a restored cluster.
             if (attempts > 1 && request.revision != 0) || page.as_ref().is_err_and(is_gone) {
                 (request.key, request.revision) = (range.start().clone(), 0);

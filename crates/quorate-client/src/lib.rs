@@ -18,7 +18,7 @@ mod watch;
 
 pub use cache::snapshot::Snapshot;
 pub use cache::{Cache, Change, Staleness};
-pub use client::{Options, Tls};
+pub use rpc_client::{Options, Tls};
 pub use config::Config;
 pub use connection::Client;
 pub use error::{Error, Result};
@@ -29,7 +29,7 @@ pub use updates::Updates;
 
 /// The whole of etcd's API, with its protobuf messages. See [`Client::raw`].
 pub mod raw {
-    pub use client::{Client, Error, Watcher, kv};
+    pub use rpc_client::{Client, Error, Watcher, kv};
     pub use model::Rejection;
     pub use model::pb::{authpb, etcdserverpb, mvccpb};
 }

@@ -4,7 +4,7 @@ use crate::keys::{bytes, delete, only_if, put, revision};
 use crate::revocation::OwnedLease;
 use crate::{Client, Error, KeyValue, Result, Updates};
 use bytes::Bytes;
-use client::{Holder, Session};
+use rpc_client::{Holder, Session};
 use futures::StreamExt;
 use model::Rejection;
 use model::pb::etcdserverpb::request_op::Request;
@@ -65,7 +65,7 @@ impl Client {
         });
         attempt.await.map_err(|error| {
             if has_expired(&error) {
-                client::Error::Timeout
+                rpc_client::Error::Timeout
             } else {
                 error
             }
@@ -125,8 +125,8 @@ impl Client {
     }
 }
 
-fn has_expired(error: &client::Error) -> bool {
-    matches!(error, client::Error::SessionExpired) || error.is(Rejection::LeaseNotFound)
+fn has_expired(error: &rpc_client::Error) -> bool {
+    matches!(error, rpc_client::Error::SessionExpired) || error.is(Rejection::LeaseNotFound)
 }
 
 impl LockGuard {

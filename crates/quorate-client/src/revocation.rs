@@ -4,7 +4,7 @@
 //! The task then hands its lease to the [`Finalizer`], so that a program does not stay registered after its end.
 
 use crate::finalizer::Finalizer;
-use client::Lane;
+use rpc_client::Lane;
 use model::Rejection;
 use model::pb::etcdserverpb::LeaseRevokeRequest;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,14 +13,14 @@ use tokio::runtime::Handle;
 
 /// What the leases of one client share.
 pub(crate) struct Revocations {
-    raw: client::Client,
+    raw: rpc_client::Client,
     /// The number of leases that are neither revoked nor with the finalizer.
     owned: AtomicUsize,
     finalizer: OnceLock<Finalizer<i64>>,
 }
 
 impl Revocations {
-    pub(crate) fn new(raw: &client::Client) -> Arc<Revocations> {
+    pub(crate) fn new(raw: &rpc_client::Client) -> Arc<Revocations> {
         Arc::new(Revocations {
             raw: raw.with_own_outcome(),
             owned: AtomicUsize::new(0),
@@ -63,7 +63,7 @@ impl OwnedLease {
     }
 
     /// Revokes the lease now. After a failure, the attempts continue in the background.
-    pub(crate) async fn revoke(mut self) -> client::Result<()> {
+    pub(crate) async fn revoke(mut self) -> rpc_client::Result<()> {
         if let Some(revocation) = &mut self.revocation {
             revoke(&revocation.revocations.raw, revocation.id).await?;
             revocation.is_due = false;
@@ -116,7 +116,7 @@ impl Drop for Revocation {
     }
 }
 
-async fn revoke(raw: &client::Client, id: i64) -> client::Result<()> {
+async fn revoke(raw: &rpc_client::Client, id: i64) -> rpc_client::Result<()> {
     match raw.lease_revoke(LeaseRevokeRequest { id }).await {
         Err(error) if !error.is(Rejection::LeaseNotFound) => Err(error),
         _ => Ok(()),

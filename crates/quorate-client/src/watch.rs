@@ -2,7 +2,7 @@
 
 use crate::keys::bytes;
 use crate::{Client, Error, Event, Result, Updates};
-use client::{Route, Watcher};
+use rpc_client::{Route, Watcher};
 use futures::{TryStreamExt, stream};
 use model::KeyRange;
 use model::pb::etcdserverpb::WatchCreateRequest;

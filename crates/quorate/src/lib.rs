@@ -9,9 +9,9 @@ pub mod pb {
 }
 
 pub mod client {
-    #![doc = include_str!("../../client/README.md")]
+    #![doc = include_str!("../../rpc-client/README.md")]
 
-    pub use ::client::{
+    pub use rpc_client::{
         Client, Election, Error, KeepAlive, Lapse, Mutex, Observer, Options, Outcome, Result, Session, Tls,
         Unreachable, Watcher, kv,
     };

@@ -1,8 +1,8 @@
 //! Three real members on RocksDB serve a put, a watch, a lease and a lock, and keep them when the leader is killed.
 
-use client::pb::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
-use client::pb::mvccpb::event::EventType;
-use client::{Client, Mutex, Session, Watcher, kv};
+use rpc_client::pb::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use rpc_client::pb::mvccpb::event::EventType;
+use rpc_client::{Client, Mutex, Session, Watcher, kv};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -41,9 +41,9 @@ impl Member {
     /// Waits until the member serves linearizable reads.
     async fn connect(&self) -> Client {
         loop {
-            let options = client::Options {
+            let options = rpc_client::Options {
                 endpoints: vec![url(&self.client_port)],
-                ..client::Options::default()
+                ..rpc_client::Options::default()
             };
             if let Ok(client) = Client::connect(options).await
                 && keys(&client, "any/").await.is_ok()
@@ -83,7 +83,7 @@ async fn put(client: &Client, key: &'static str, lease: i64) {
     client.put(request).await.unwrap();
 }
 
-async fn keys(client: &Client, prefix: &'static str) -> client::Result<Vec<String>> {
+async fn keys(client: &Client, prefix: &'static str) -> rpc_client::Result<Vec<String>> {
     let request = RangeRequest {
         key: prefix.into(),
         range_end: kv::prefix_end(prefix.as_bytes()),

@@ -3,7 +3,7 @@
 use crate::destination::progress::transfer_time;
 use crate::{Error, Result};
 use async_trait::async_trait;
-use client::{Tls, tls_config};
+use rpc_client::{Tls, tls_config};
 use object_store::ClientConfigKey;
 use object_store::client::{
     ClientOptions, HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,

@@ -1,7 +1,7 @@
 //! Turns authentication on, with the root password of the release's Secret.
 
 use super::cluster::Access;
-use client::{Client, Options};
+use rpc_client::{Client, Options};
 use model::Rejection;
 use model::pb::etcdserverpb::{
     AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest, AuthUserAddRequest, AuthUserDeleteRequest,
@@ -14,7 +14,7 @@ const ROOT: &str = "root";
 /// Closes a cluster that has run without a password, through the member at `host`. The error is for the log.
 pub(super) async fn require(access: &Access, host: &str) -> Result<(), String> {
     let obstacle =
-        |error: client::Error| format!("cannot make sure yet that clients need a password: {error}");
+        |error: rpc_client::Error| format!("cannot make sure yet that clients need a password: {error}");
     let options = Options {
         endpoints: vec![access.url(host)],
         credentials: None,
@@ -43,7 +43,7 @@ pub(super) async fn require(access: &Access, host: &str) -> Result<(), String> {
 }
 
 /// Enables authentication in a cluster that has `users`. Can be repeated after a failure.
-pub(super) async fn enable(client: &Client, users: &[String], password: &str) -> client::Result<()> {
+pub(super) async fn enable(client: &Client, users: &[String], password: &str) -> rpc_client::Result<()> {
     if users.iter().any(|user| user == ROOT) {
         // A user that was added without a password cannot get one.
         client

@@ -4,7 +4,7 @@ use super::network;
 use super::rules::release::{Member, Release};
 use crate::secret;
 use crate::variables::{is_on, optional, required};
-use client::{Client, Options, Tls};
+use rpc_client::{Client, Options, Tls};
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 use model::Rejection;
@@ -91,7 +91,7 @@ impl Access {
         format!("{}://{host}:2379", self.scheme)
     }
 
-    async fn connect(&self, host: &str) -> client::Result<Client> {
+    async fn connect(&self, host: &str) -> rpc_client::Result<Client> {
         let mut options = self.options.clone();
         options.endpoints = vec![self.url(host)];
         let result = Client::connect(options.clone()).await;
@@ -106,13 +106,13 @@ impl Access {
     }
 
     /// Asks one pod for the members. The request is linearizable, so only a member with a quorum responds.
-    pub(super) async fn ask(&self, release: &Release, pod: u32) -> client::Result<Option<Cluster>> {
+    pub(super) async fn ask(&self, release: &Release, pod: u32) -> rpc_client::Result<Option<Cluster>> {
         let request = async {
             let client = self.connect(&release.host(pod)).await?;
             let list = client
                 .member_list(MemberListRequest { linearizable: true })
                 .await?;
-            Ok::<_, client::Error>((client, list))
+            Ok::<_, rpc_client::Error>((client, list))
         };
         // The client's warning about each failed attempt would bury the message that says what the pod waits for.
         let (client, list) = request.with_subscriber(NoSubscriber::new()).await?;
@@ -148,7 +148,7 @@ impl Access {
                 Err(error) if error.is(Rejection::AuthFailed) => {
                     cause = "the cluster rejects the root password in the Secret".into();
                 }
-                Err(error @ client::Error::Certificate { .. }) => cause = error.to_string(),
+                Err(error @ rpc_client::Error::Certificate { .. }) => cause = error.to_string(),
                 Ok(None) | Err(_) => {}
             }
         }

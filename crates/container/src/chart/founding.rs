@@ -6,7 +6,7 @@ use super::progress::ROUND;
 use super::rules::start::{EXISTING, Source};
 use super::volume::{SCRATCH, SNAPSHOT};
 use crate::variables::is_on;
-use client::{Client, Options};
+use rpc_client::{Client, Options};
 use config::command_line::{CommandLineError, Request};
 use model::Rejection;
 use model::pb::etcdserverpb::AuthUserListRequest;
@@ -139,7 +139,7 @@ async fn run_privately(pod: &Pod, flags: &[String]) -> Result<(), String> {
     pod.child.stop().await
 }
 
-async fn create_root(password: &str) -> client::Result<()> {
+async fn create_root(password: &str) -> rpc_client::Result<()> {
     let options = Options {
         endpoints: vec![LOOPBACK_URL.into()],
         ..Options::default()

@@ -4,8 +4,8 @@ mod tls_probe;
 
 use crate::context::Context;
 use crate::exit::Failure;
-use client::pb::etcdserverpb::StatusRequest;
-use client::{Client, ConnectionFailure, Error, Outcome};
+use rpc_client::pb::etcdserverpb::StatusRequest;
+use rpc_client::{Client, ConnectionFailure, Error, Outcome};
 use model::{Rejection, sentences};
 use std::time::Duration;
 
@@ -289,7 +289,7 @@ mod tests {
     #[test]
     fn a_name_in_an_error_does_not_change_the_advice() {
         let reason = "invalid peer certificate: certificate not valid for name \"alertmanager\"".to_owned();
-        let error = Error::Unreachable(vec![client::Unreachable {
+        let error = Error::Unreachable(vec![rpc_client::Unreachable {
             endpoint: "alertmanager:2379".to_owned(),
             reason,
         }]);

@@ -96,7 +96,7 @@ pub(crate) fn key_range(
         Some(end) => Ok((key, to_bytes(end))),
         None if (prefix || from_key) && key.is_empty() => Ok((everything.clone(), everything)),
         None if prefix => {
-            let end = client::kv::prefix_end(&key);
+            let end = rpc_client::kv::prefix_end(&key);
             Ok((key, end))
         }
         None if from_key => Ok((key, everything)),

@@ -4,8 +4,8 @@ use super::console;
 use super::member_names::MemberNames;
 use crate::exit::{Failure, Result};
 use bytes::Bytes;
-use client::Client;
-use client::pb::quorate::attribution::v1::{OwnersRequest, OwnersResponse};
+use rpc_client::Client;
+use rpc_client::pb::quorate::attribution::v1::{OwnersRequest, OwnersResponse};
 
 /// The servers that have the service.
 pub(crate) const REQUIREMENT: &str =
@@ -16,7 +16,7 @@ const BATCH_ITEMS: usize = 1000;
 const BATCH_BYTES: usize = 256 << 10;
 
 /// Returns `None` if the server does not have the method.
-pub(crate) fn if_supported<T>(result: client::Result<T>) -> Result<Option<T>> {
+pub(crate) fn if_supported<T>(result: rpc_client::Result<T>) -> Result<Option<T>> {
     match result {
         Err(error) if error.is_unimplemented() => Ok(None),
         result => result.map(Some).map_err(console::failure),

@@ -3,11 +3,11 @@
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::print::{Format, Summary, console};
-use client::Client;
+use rpc_client::Client;
 use prost::Message;
 
 /// Returns the failure of a request to the service.
-pub fn failure(error: client::Error) -> Failure {
+pub fn failure(error: rpc_client::Error) -> Failure {
     let message = match error.is_unimplemented() {
         true => "the server does not have this service. It needs Quorate with --enable-console, and no proxy with a \
                  namespace in between. etcd does not have it, nor does a build without the feature `console`. \

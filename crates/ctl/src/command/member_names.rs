@@ -3,8 +3,8 @@
 use super::args::member_id;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use client::Client;
-use client::pb::etcdserverpb::{Member, MemberListRequest};
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::{Member, MemberListRequest};
 
 /// Returns the ID of the member that an argument names. An ID comes first, as in etcdctl.
 pub(crate) async fn resolve(context: &Context, text: &str) -> Result<u64> {

@@ -15,7 +15,7 @@ pub struct Failure {
 #[derive(Clone, Debug)]
 pub(crate) enum Cause {
     /// A request has failed.
-    Request(Box<client::Error>),
+    Request(Box<rpc_client::Error>),
     /// A prefix also selects keys that were probably not meant.
     DoubtfulPrefix,
     /// The user has typed Ctrl-C.
@@ -48,7 +48,7 @@ impl Failure {
     }
 
     /// Returns a failure for a request, with the exit code of a bad connection.
-    pub(crate) fn of_connection(error: client::Error) -> Failure {
+    pub(crate) fn of_connection(error: rpc_client::Error) -> Failure {
         Failure::from(error).into_connection()
     }
 
@@ -79,7 +79,7 @@ impl Failure {
     }
 
     /// Returns the error of the request that has caused this failure.
-    pub(crate) fn request_error(&self) -> Option<&client::Error> {
+    pub(crate) fn request_error(&self) -> Option<&rpc_client::Error> {
         match self.cause()? {
             Cause::Request(error) => Some(error),
             Cause::DoubtfulPrefix | Cause::CtrlC => None,
@@ -106,14 +106,14 @@ impl Failure {
     }
 }
 
-impl From<client::Error> for Cause {
-    fn from(error: client::Error) -> Cause {
+impl From<rpc_client::Error> for Cause {
+    fn from(error: rpc_client::Error) -> Cause {
         Cause::Request(Box::new(error))
     }
 }
 
-impl From<client::Error> for Failure {
-    fn from(error: client::Error) -> Failure {
+impl From<rpc_client::Error> for Failure {
+    fn from(error: rpc_client::Error) -> Failure {
         Failure::error(&error).because(error)
     }
 }

@@ -105,8 +105,8 @@ impl Failure {
     }
 }
 
-impl From<client::Error> for Failure {
-    fn from(error: client::Error) -> Failure {
+impl From<rpc_client::Error> for Failure {
+    fn from(error: rpc_client::Error) -> Failure {
         Failure::error(error)
     }
 }

@@ -3,8 +3,8 @@
 use super::age::period;
 use super::console::{columns, padded, printable, time};
 use crate::go;
-use client::pb::quorate::attribution::v1::*;
-use client::pb::quorate::console::v1::{LockClaim, LockQueue};
+use rpc_client::pb::quorate::attribution::v1::*;
+use rpc_client::pb::quorate::console::v1::{LockClaim, LockQueue};
 use lease::lock::Queue;
 use model::{LeaseId, service_prefix};
 use std::collections::{BTreeMap, HashMap};
@@ -372,7 +372,7 @@ pub(crate) fn sizes(response: &SizesResponse) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use client::pb::quorate::console::v1::LockClaim;
+    use rpc_client::pb::quorate::console::v1::LockClaim;
 
     /// Fault: the time spent waiting counts as holding, a new claim lends its owner to an old one, or a name adds a line.
     #[test]

@@ -2,9 +2,9 @@
 
 use crate::exit::report::{Failure, Result};
 use crate::go;
-use client::kv;
-use client::pb::mvccpb::event::EventType;
-use client::pb::quorate::console::v1::*;
+use rpc_client::kv;
+use rpc_client::pb::mvccpb::event::EventType;
+use rpc_client::pb::quorate::console::v1::*;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, SerializeOptions};
 use support::quoting::escape;
@@ -18,7 +18,7 @@ const DIFF_TIME: Duration = Duration::from_millis(200);
 
 /// Returns a message of the service as JSON: bytes are base64, and numbers are numbers, as in the other commands.
 pub fn json(name: &str, message: &impl Message) -> Result<Json> {
-    let pool = DescriptorPool::decode(client::DESCRIPTORS).map_err(Failure::error)?;
+    let pool = DescriptorPool::decode(rpc_client::DESCRIPTORS).map_err(Failure::error)?;
     let find = |package| pool.get_message_by_name(&format!("quorate.{package}.v1.{name}"));
     let descriptor = find("console").or_else(|| find("attribution"));
     let descriptor = descriptor.ok_or_else(|| Failure::error(format!("there is no message {name}")))?;

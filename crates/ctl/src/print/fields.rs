@@ -6,12 +6,12 @@ use super::table;
 use crate::exit::report::Result;
 use crate::go::quote;
 use bytes::Bytes;
-use client::kv;
-use client::pb::etcdserverpb::response_op::Response;
-use client::pb::etcdserverpb::{
+use rpc_client::kv;
+use rpc_client::pb::etcdserverpb::response_op::Response;
+use rpc_client::pb::etcdserverpb::{
     AuthRoleGetResponse, MemberListResponse, ResponseHeader, StatusResponse, TxnResponse, WatchResponse,
 };
-use client::pb::mvccpb::KeyValue;
+use rpc_client::pb::mvccpb::KeyValue;
 use std::fmt::Display;
 
 pub(super) fn render(hex: bool, report: &Report) -> Result<Vec<u8>> {

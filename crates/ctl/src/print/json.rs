@@ -5,11 +5,11 @@ use super::table;
 use crate::exit::report::Result;
 use crate::go::{Array, Object, json_bytes, json_string};
 use bytes::Bytes;
-use client::kv;
-use client::pb::authpb::Permission;
-use client::pb::etcdserverpb::response_op::Response;
-use client::pb::etcdserverpb::*;
-use client::pb::mvccpb::KeyValue;
+use rpc_client::kv;
+use rpc_client::pb::authpb::Permission;
+use rpc_client::pb::etcdserverpb::response_op::Response;
+use rpc_client::pb::etcdserverpb::*;
+use rpc_client::pb::mvccpb::KeyValue;
 
 pub(super) fn render(hex: bool, report: &Report) -> Result<Vec<u8>> {
     let mut text = match report {

@@ -3,7 +3,7 @@
 use super::format::Format;
 use super::report::Report;
 use crate::exit::report::Result;
-use client::pb::etcdserverpb::ResponseHeader;
+use rpc_client::pb::etcdserverpb::ResponseHeader;
 use prost::Message;
 
 pub(super) fn render(report: &Report) -> Result<Vec<u8>> {

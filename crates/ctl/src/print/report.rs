@@ -1,6 +1,6 @@
 //! The responses that commands print.
 
-use client::pb::etcdserverpb::*;
+use rpc_client::pb::etcdserverpb::*;
 use std::time::Duration;
 
 /// A response, with the parts of the request that its output contains.

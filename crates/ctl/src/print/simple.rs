@@ -4,15 +4,15 @@ use super::report::Report;
 use super::{Printer, table};
 use crate::exit::report::Result;
 use bytes::Bytes;
-use client::kv;
-use client::pb::authpb::Permission;
-use client::pb::authpb::permission::Type;
-use client::pb::etcdserverpb::response_op::Response;
-use client::pb::etcdserverpb::{
+use rpc_client::kv;
+use rpc_client::pb::authpb::Permission;
+use rpc_client::pb::authpb::permission::Type;
+use rpc_client::pb::etcdserverpb::response_op::Response;
+use rpc_client::pb::etcdserverpb::{
     AlarmResponse, AlarmType, AuthRoleGetResponse, LeaseTimeToLiveResponse, ResponseHeader, TxnResponse,
     WatchResponse,
 };
-use client::pb::mvccpb::KeyValue;
+use rpc_client::pb::mvccpb::KeyValue;
 use std::io::Write;
 
 pub(super) fn render(printer: &Printer, report: &Report, is_terminal: bool) -> Result<Vec<u8>> {

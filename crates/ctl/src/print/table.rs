@@ -4,7 +4,7 @@ use super::format::Format;
 use super::report::{Health, Report};
 use crate::exit::report::Result;
 use crate::go;
-use client::pb::etcdserverpb::{HashKvResponse, MemberListResponse, StatusResponse};
+use rpc_client::pb::etcdserverpb::{HashKvResponse, MemberListResponse, StatusResponse};
 
 /// Titles and rows.
 pub(super) type Rows = (&'static [&'static str], Vec<Vec<String>>);
@@ -73,7 +73,7 @@ fn fit_statuses((titles, rows): Rows, width: usize) -> String {
 
 pub(super) fn members(response: &MemberListResponse) -> Rows {
     let titles = &["ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner"];
-    let row = |member: &client::pb::etcdserverpb::Member| {
+    let row = |member: &rpc_client::pb::etcdserverpb::Member| {
         let status = if member.name.is_empty() {
             "unstarted"
         } else {
@@ -172,7 +172,7 @@ pub(super) fn hashes(found: &[(String, HashKvResponse)]) -> Rows {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use client::pb::etcdserverpb::ResponseHeader;
+    use rpc_client::pb::etcdserverpb::ResponseHeader;
 
     fn status(endpoint: &str, member_id: u64) -> (String, StatusResponse) {
         let status = StatusResponse {

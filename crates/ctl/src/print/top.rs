@@ -2,9 +2,9 @@
 
 use super::console::{columns, padded, printable, time};
 use crate::go;
-use client::pb::quorate::console::v1::finding::Kind;
-use client::pb::quorate::console::v1::problem::Severity;
-use client::pb::quorate::console::v1::{MemberOverview, MemberStatus, OverviewResponse};
+use rpc_client::pb::quorate::console::v1::finding::Kind;
+use rpc_client::pb::quorate::console::v1::problem::Severity;
+use rpc_client::pb::quorate::console::v1::{MemberOverview, MemberStatus, OverviewResponse};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 

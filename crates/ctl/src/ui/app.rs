@@ -6,8 +6,8 @@ use super::screen::{Content, Data, Screen};
 use crate::print::age;
 use crate::print::console::{printable, wrapped};
 use bytes::Bytes;
-use client::kv;
-use client::pb::quorate::console::v1::OverviewResponse;
+use rpc_client::kv;
+use rpc_client::pb::quorate::console::v1::OverviewResponse;
 use freshness::Age;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 

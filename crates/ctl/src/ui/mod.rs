@@ -14,7 +14,7 @@ use crate::print::age::now_ms;
 use app::{App, Effect};
 use bytes::Bytes;
 use clap::Args;
-use client::Client;
+use rpc_client::Client;
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event};
 use screen::{Data, Screen};

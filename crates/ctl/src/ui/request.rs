@@ -7,14 +7,14 @@ use crate::command::console::failure;
 use crate::command::exploration::tree;
 use crate::exit::Failure;
 use bytes::Bytes;
-use client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use client::pb::etcdserverpb::request_op::Request as Op;
-use client::pb::etcdserverpb::{
+use rpc_client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use rpc_client::pb::etcdserverpb::request_op::Request as Op;
+use rpc_client::pb::etcdserverpb::{
     Compare, DeleteRangeRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, PutRequest, RequestOp,
     TxnRequest,
 };
-use client::pb::quorate::console::v1::*;
-use client::{Client, Outcome};
+use rpc_client::pb::quorate::console::v1::*;
+use rpc_client::{Client, Outcome};
 use futures::{StreamExt, TryStreamExt};
 
 /// Number of rows that a screen loads.
@@ -94,7 +94,7 @@ pub async fn load(
 }
 
 /// Loads the leases that expire first.
-async fn leases(client: &Client) -> client::Result<Data> {
+async fn leases(client: &Client) -> rpc_client::Result<Data> {
     /// Requests that are sent at once.
     const PARALLEL: usize = 16;
     let all = client.lease_leases(LeaseLeasesRequest {}).await?.leases;
@@ -111,7 +111,7 @@ async fn leases(client: &Client) -> client::Result<Data> {
     Ok(Data::Leases(leases, all.len() > LEASES_MAX))
 }
 
-async fn load_key(client: &Client, key: &Bytes, serializable: bool) -> client::Result<Data> {
+async fn load_key(client: &Client, key: &Bytes, serializable: bool) -> rpc_client::Result<Data> {
     let request = ValueRequest {
         serializable,
         key: key.clone(),
@@ -136,7 +136,7 @@ async fn load_key(client: &Client, key: &Bytes, serializable: bool) -> client::R
     Ok(Data::Key(Box::new(value), history))
 }
 
-async fn search(client: &Client, request: SearchRequest) -> client::Result<SearchResponse> {
+async fn search(client: &Client, request: SearchRequest) -> rpc_client::Result<SearchResponse> {
     let mut responses = client.search(request).await?;
     let mut whole = SearchResponse::default();
     while let Some(response) = responses.next().await {

@@ -5,9 +5,9 @@ use crate::print::attribution::{is_blocker, is_confirmed};
 use crate::print::console::{event, printable, timed_change};
 use crate::print::top;
 use bytes::Bytes;
-use client::kv;
-use client::pb::etcdserverpb::LeaseTimeToLiveResponse;
-use client::pb::quorate::console::v1::*;
+use rpc_client::kv;
+use rpc_client::pb::etcdserverpb::LeaseTimeToLiveResponse;
+use rpc_client::pb::quorate::console::v1::*;
 
 /// A screen. Also identifies the request for its data.
 #[derive(Clone, PartialEq, Debug)]

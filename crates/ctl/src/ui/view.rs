@@ -4,7 +4,7 @@ use super::app::{App, Input};
 use super::screen::{Content, Screen};
 use crate::print::age::period;
 use crate::print::console::{columns, padded, printable};
-use client::pb::quorate::console::v1::problem::Severity;
+use rpc_client::pb::quorate::console::v1::problem::Severity;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout};
 use ratatui::style::{Color, Modifier, Style};

@@ -1,7 +1,7 @@
 //! The methods of the JSON API that the pages use.
 
 use super::json::{CallError, Codec, UNIMPLEMENTED};
-use client::Client;
+use rpc_client::Client;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 
@@ -27,7 +27,7 @@ pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Re
             let responses = client.with_timeout(None).$method(codec.parse(body)?).await?;
             let codec = codec.clone();
             let lines = responses.map(move |response| {
-                let response = response.map_err(|status| client::Error::from(status).into());
+                let response = response.map_err(|status| rpc_client::Error::from(status).into());
                 codec.print_result(response) + "\n"
             });
             Reply::Lines(lines.boxed())

@@ -18,7 +18,7 @@ const UNAVAILABLE: i32 = 14;
 pub struct CallError {
     pub code: i32,
     pub message: String,
-    cause: Option<Box<client::Error>>,
+    cause: Option<Box<rpc_client::Error>>,
 }
 
 impl CallError {
@@ -47,12 +47,12 @@ impl From<CallError> for Failure {
     }
 }
 
-impl From<client::Error> for CallError {
-    fn from(error: client::Error) -> CallError {
+impl From<rpc_client::Error> for CallError {
+    fn from(error: rpc_client::Error) -> CallError {
         let code = match &error {
-            client::Error::Rejected { code, .. } => *code as i32,
-            client::Error::Timeout => DEADLINE_EXCEEDED,
-            client::Error::Unreachable(_) => UNAVAILABLE,
+            rpc_client::Error::Rejected { code, .. } => *code as i32,
+            rpc_client::Error::Timeout => DEADLINE_EXCEEDED,
+            rpc_client::Error::Unreachable(_) => UNAVAILABLE,
             _ => INTERNAL,
         };
         CallError {
@@ -69,7 +69,7 @@ pub struct Codec(DescriptorPool);
 
 impl Codec {
     pub fn new() -> Result<Codec> {
-        DescriptorPool::decode(client::DESCRIPTORS)
+        DescriptorPool::decode(rpc_client::DESCRIPTORS)
             .map(Codec)
             .map_err(Failure::error)
     }
@@ -115,7 +115,7 @@ impl Codec {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use client::pb::etcdserverpb::{LeaseTimeToLiveRequest, RangeResponse};
+    use rpc_client::pb::etcdserverpb::{LeaseTimeToLiveRequest, RangeResponse};
 
     #[test]
     fn messages_have_the_names_and_forms_of_the_gateway() {

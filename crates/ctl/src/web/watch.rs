@@ -1,9 +1,9 @@
 //! One watch over a WebSocket.
 
 use super::json::{CallError, Codec, INVALID_ARGUMENT};
-use client::Client;
-use client::pb::etcdserverpb::WatchRequest;
-use client::pb::etcdserverpb::watch_request::RequestUnion;
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::WatchRequest;
+use rpc_client::pb::etcdserverpb::watch_request::RequestUnion;
 use futures::{SinkExt, StreamExt};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
@@ -32,7 +32,7 @@ pub async fn serve(upgrade: OnUpgrade, client: Client, codec: Codec) -> Option<(
         };
         let is_last = response.is_err();
         let response = match response {
-            Err(client::Error::WatchEnded(response)) => Ok(*response),
+            Err(rpc_client::Error::WatchEnded(response)) => Ok(*response),
             response => response.map_err(CallError::from),
         };
         socket

@@ -1,7 +1,7 @@
 //! Output of the commands that use the console service.
 
-use client::pb::mvccpb::Event;
-use client::pb::quorate::console::v1::*;
+use rpc_client::pb::mvccpb::Event;
+use rpc_client::pb::quorate::console::v1::*;
 use ctl::print::console::{difference, history_change, json, search_match, tree};
 use ctl::print::top;
 

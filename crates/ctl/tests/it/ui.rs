@@ -1,7 +1,7 @@
 //! Screens of `ui`, as golden files, and its reaction to keys.
 
-use client::pb::mvccpb::Event;
-use client::pb::quorate::console::v1::*;
+use rpc_client::pb::mvccpb::Event;
+use rpc_client::pb::quorate::console::v1::*;
 use ctl::ui::app::{App, Change as Write, Effect, Version};
 use ctl::ui::screen::{Data, Screen};
 use ctl::ui::view;
@@ -217,7 +217,7 @@ fn cut_lists_say_so_and_columns_are_aligned() {
 fn leases_lead_to_their_keys() {
     let mut app = App::new(false);
     assert_eq!(press(&mut app, ":leases\n"), [Effect::Load(Screen::Leases)]);
-    let lease = client::pb::etcdserverpb::LeaseTimeToLiveResponse {
+    let lease = rpc_client::pb::etcdserverpb::LeaseTimeToLiveResponse {
         id: 31,
         keys: vec!["session".into()],
         ..Default::default()

@@ -13,7 +13,7 @@ pub(crate) enum Library {
     Node,
     /// python-etcd3 and its forks, which leave all recovery to the application.
     Python,
-    /// The crate `client`, which repeats refused requests and then reports that the member has no leader.
+    /// The crate `rpc-client`, which repeats refused requests and then reports that the member has no leader.
     Quorate {
         has_other_endpoints: bool,
     },

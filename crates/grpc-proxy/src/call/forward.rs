@@ -5,7 +5,7 @@ use crate::proxy::Proxy;
 use crate::upstream::{self, Connection, Lane, Retry, Upstream, connection_failure};
 use admission::memory::{Charge, ConnectionMemory};
 use bytes::Bytes;
-use client::PooledChannel;
+use rpc_client::PooledChannel;
 use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderMap, Request, Response};

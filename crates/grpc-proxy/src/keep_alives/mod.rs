@@ -9,7 +9,7 @@ use crate::proxy::Proxy;
 use crate::upstream::{self, Connection, Lane, Retry};
 use crate::watches::SmallBuffers;
 use bytes::{Bytes, BytesMut};
-use client::PooledChannel;
+use rpc_client::PooledChannel;
 use futures::StreamExt;
 use futures::stream::ReadyChunks;
 use http::header::CONTENT_LENGTH;

@@ -5,7 +5,7 @@ use crate::call::unary::Call;
 use crate::proxy::Proxy;
 use crate::upstream::Retry;
 use api::etcdserverpb::cluster_client::ClusterClient;
-use client::{Session, kv};
+use rpc_client::{Session, kv};
 use model::pb::etcdserverpb::{
     Member, MemberListRequest, MemberListResponse, PutRequest, RangeRequest, WatchCreateRequest,
 };
@@ -74,7 +74,7 @@ pub async fn register(proxy: Arc<Proxy>) {
 }
 
 /// Registers this proxy, and waits until the lease expires.
-async fn register_once(proxy: &Proxy) -> client::Result<()> {
+async fn register_once(proxy: &Proxy) -> rpc_client::Result<()> {
     let Registration {
         advertised,
         prefix,
@@ -105,7 +105,7 @@ pub async fn follow(proxy: Arc<Proxy>) {
     }
 }
 
-async fn follow_once(proxy: &Proxy) -> client::Result<Infallible> {
+async fn follow_once(proxy: &Proxy) -> rpc_client::Result<Infallible> {
     let client = proxy.upstream.client().await?;
     let key = proxy
         .namespace

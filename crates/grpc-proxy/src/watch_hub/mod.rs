@@ -243,7 +243,7 @@ impl WatchHub {
         for (&watcher_id, &from) in &shared.watchers {
             if compacted > 0
                 && (from >= compacted || from > shared.next.max(1))
-                && !client::Continuity::has_ended(response)
+                && !rpc_client::Continuity::has_ended(response)
             {
                 // Joined ahead of the watch, and may have missed nothing.
                 let id = self.subscribe(watcher_id, &shared.interest, from);

@@ -13,7 +13,7 @@ use crate::upstream::{Connection, Lane, PROBE_INTERVAL, Upstream, connection_fai
 use crate::watch_hub::{Action, Caller, Limits, NO_WATCH, WatchHub};
 use admission::memory::ConnectionMemory;
 use api::etcdserverpb::kv_client::KvClient;
-use client::{Continuity, ProgressCheck};
+use rpc_client::{Continuity, ProgressCheck};
 use futures::StreamExt;
 use http::HeaderMap;
 use http::uri::PathAndQuery;
@@ -208,9 +208,9 @@ impl Watches {
                 error = self.receive(id, &connection, request, &caller, &progress, &mut resumption) => error,
                 () = failover.replaced(&connection, PROBE_INTERVAL) => continue,
             };
-            let is_leaderless = client::is_leaderless(&error);
+            let is_leaderless = rpc_client::is_leaderless(&error);
             let error = match connection_failure(error) {
-                error if !client::is_resumable(error.code()) => Some(error),
+                error if !rpc_client::is_resumable(error.code()) => Some(error),
                 _ if caller.requires_leader => resumption.outage.failed(is_leaderless, Instant::now()),
                 _ => None,
             };
@@ -262,7 +262,7 @@ impl Watches {
                 self.upstream.forget_revision();
                 self.update(|hub| hub.receive(id, ended));
             }
-            Err(client::Error::Rejected { message, .. }) => return Status::unavailable(message),
+            Err(rpc_client::Error::Rejected { message, .. }) => return Status::unavailable(message),
             Err(error) => return Status::unavailable(error.to_string()),
         }
         // First fragments of a response.
@@ -331,7 +331,7 @@ impl Watches {
         caller: &Caller,
         wants_progress: Arc<Notify>,
         ended: oneshot::Receiver<()>,
-    ) -> Result<(Streaming<WatchResponse>, client::PooledChannel), Status> {
+    ) -> Result<(Streaming<WatchResponse>, rpc_client::PooledChannel), Status> {
         let progress = futures::stream::unfold(wants_progress, |wanted| async {
             wanted.notified().await;
             Some((RequestUnion::ProgressRequest(WatchProgressRequest {}), wanted))

@@ -5,7 +5,7 @@ use crate::cluster::preflight::{self, Finding, Preflight};
 use crate::cluster::replica;
 use crate::sockets::listeners;
 use anyhow::{Context, anyhow};
-use client::Client;
+use rpc_client::Client;
 use config::Config;
 use membership::InitialCluster;
 use model::pb::etcdserverpb::AuthRoleListRequest;

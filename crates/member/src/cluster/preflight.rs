@@ -28,7 +28,7 @@ pub enum Finding {
 pub struct Preflight {
     pub findings: Vec<Finding>,
     /// The client ports of the voters.
-    pub voters: client::Options,
+    pub voters: rpc_client::Options,
     /// Whether an operator has added this member already.
     pub is_awaited: bool,
 }

@@ -7,7 +7,7 @@
 //! nothing reaches its peer URL, it removes the entry that it has just added. After a later failure, the entry stays.
 
 use super::preflight::{self, Finding};
-use client::{Client, Options, Tls};
+use rpc_client::{Client, Options, Tls};
 use config::Config;
 use config::address::texts;
 use model::pb::etcdserverpb::{Member, MemberAddRequest, MemberRemoveRequest};
@@ -97,14 +97,14 @@ pub fn by_hand(config: &Config) -> String {
     )
 }
 
-fn explain(config: &Config, replica: &NewReplica, error: &client::Error) -> Addition {
+fn explain(config: &Config, replica: &NewReplica, error: &rpc_client::Error) -> Addition {
     let removal = replica
         .predecessor
         .map(|id| format!("run `quoratectl member remove {id}` if that is listed, and "));
     let by_hand = removal.unwrap_or_default() + &by_hand(config);
     if error.is(Rejection::TooManyLearners) {
         Addition::TooManyLearners
-    } else if matches!(error, client::Error::Unreachable(_)) {
+    } else if matches!(error, rpc_client::Error::Unreachable(_)) {
         Addition::Retry(format!(
             "cannot add this replica: {error}; check --trusted-ca-file and --client-cert-file, or {by_hand}"
         ))
@@ -118,7 +118,7 @@ fn explain(config: &Config, replica: &NewReplica, error: &client::Error) -> Addi
     }
 }
 
-async fn request(config: &Config, replica: &NewReplica) -> client::Result<Option<Member>> {
+async fn request(config: &Config, replica: &NewReplica) -> rpc_client::Result<Option<Member>> {
     let client = Client::connect(client_options(config, replica.client_urls.clone())).await?;
     if let Some(MemberId(id)) = replica.predecessor {
         match client.member_remove(MemberRemoveRequest { id }).await {

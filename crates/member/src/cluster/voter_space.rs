@@ -12,10 +12,10 @@ pub struct VoterSpace {
 }
 
 /// Returns the space of the voter with the smallest quota, among those that respond at the endpoints.
-pub async fn read(voters: &client::Options) -> Option<VoterSpace> {
+pub async fn read(voters: &rpc_client::Options) -> Option<VoterSpace> {
     let asked = voters.endpoints.iter().map(|url| async move {
         parse(
-            &tokio::time::timeout(TIMEOUT, client::metrics(url, voters))
+            &tokio::time::timeout(TIMEOUT, rpc_client::metrics(url, voters))
                 .await
                 .ok()?
                 .ok()?,

@@ -83,14 +83,14 @@ fn only_root_sees_a_failed_login_on_any_member() {
             .user_grant_role(AuthUserGrantRoleRequest { user, role })
             .await?;
         client.auth_enable(Default::default()).await?;
-        let options = client::Options {
+        let options = rpc_client::Options {
             credentials: Some(("billing".into(), "wrong".into())),
             endpoints: vec![url(1470)],
             dial_timeout: LIMIT,
             timeout: Some(LIMIT),
             ..Default::default()
         };
-        assert!(client::Client::connect(options).await.is_err());
+        assert!(rpc_client::Client::connect(options).await.is_err());
         Ok(())
     });
 

@@ -43,7 +43,7 @@ fn memory() -> StoreOpener {
     Arc::new(|store| Ok(Arc::new(MemoryBackend::open(store)?)))
 }
 
-fn with_client<T>(port: u16, call: impl AsyncFnOnce(client::Client) -> client::Result<T>) -> T {
+fn with_client<T>(port: u16, call: impl AsyncFnOnce(rpc_client::Client) -> rpc_client::Result<T>) -> T {
     as_user(port, None, call)
 }
 
@@ -51,17 +51,17 @@ fn with_client<T>(port: u16, call: impl AsyncFnOnce(client::Client) -> client::R
 fn as_user<T>(
     port: u16,
     user: Option<&str>,
-    call: impl AsyncFnOnce(client::Client) -> client::Result<T>,
+    call: impl AsyncFnOnce(rpc_client::Client) -> rpc_client::Result<T>,
 ) -> T {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let options = client::Options {
+        let options = rpc_client::Options {
             endpoints: vec![url(port)],
             dial_timeout: LIMIT,
             timeout: Some(LIMIT),
             credentials: user.map(|user| (user.to_owned(), user.to_owned())),
-            ..client::Options::default()
+            ..rpc_client::Options::default()
         };
-        call(client::Client::connect(options).await.unwrap())
+        call(rpc_client::Client::connect(options).await.unwrap())
             .await
             .unwrap()
     })

@@ -50,7 +50,7 @@ pub(super) fn allowed_clients(values: &Values, user: Option<String>) -> Result<A
 /// Removes the endpoints that lack the TLS that the flags ask for. Fails if none is left, or if clients are not checked.
 pub(super) fn enforce(
     values: &Values,
-    cluster: &mut client::Options,
+    cluster: &mut rpc_client::Options,
     allowed: &UnsafeAllow,
 ) -> Result<(), String> {
     if allowed.allows(Unsafe::PlainListener) {

@@ -5,7 +5,7 @@
 
 use crate::{Client, KeyValue, Snapshot};
 use bytes::Bytes;
-use client::Lane;
+use rpc_client::Lane;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse};
 use model::{KeyRange, Rejection};
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ pub(super) async fn matches(
     range: &KeyRange,
     snapshot: &Snapshot,
     revision: i64,
-) -> client::Result<bool> {
+) -> rpc_client::Result<bool> {
     for part in parts(range, snapshot, PART_KEYS, RECENT_BYTES) {
         match has_part(client, part, revision).await {
             Ok(true) => {}
@@ -43,7 +43,7 @@ pub(super) async fn matches(
     Ok(true)
 }
 
-async fn has_part(client: &Client, part: Part, revision: i64) -> client::Result<bool> {
+async fn has_part(client: &Client, part: Part, revision: i64) -> rpc_client::Result<bool> {
     let after_newest = part.newest.as_ref().map_or(0, KeyValue::revision) + 1;
     let request = RangeRequest {
         key: part.key,
@@ -58,7 +58,7 @@ async fn has_part(client: &Client, part: Part, revision: i64) -> client::Result<
         ..RangeRequest::default()
     };
     let found = read(client, request, revision).await?;
-    let recent: client::Result<Vec<_>> = found.kvs.iter().map(KeyValue::decode).collect();
+    let recent: rpc_client::Result<Vec<_>> = found.kvs.iter().map(KeyValue::decode).collect();
     // The count ignores the filter.
     if recent? != part.recent || usize::try_from(found.count) != Ok(part.count) {
         return Ok(false);
@@ -75,7 +75,7 @@ async fn has_part(client: &Client, part: Part, revision: i64) -> client::Result<
 }
 
 /// Reads the present if the revision is compacted. That matches if the keys have not changed since.
-async fn read(client: &Client, request: RangeRequest, revision: i64) -> client::Result<RangeResponse> {
+async fn read(client: &Client, request: RangeRequest, revision: i64) -> rpc_client::Result<RangeResponse> {
     let read = |revision| {
         let request = RangeRequest {
             revision,

@@ -4,7 +4,7 @@ use super::comparison;
 use crate::keys::Outage;
 use crate::retry::jitter;
 use crate::{Client, Error, Event, Result, Snapshot};
-use client::Notice;
+use rpc_client::Notice;
 use model::KeyRange;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -65,7 +65,7 @@ impl Follower {
         let mut snapshot = self.snapshot();
         let mut watcher = self
             .client
-            .watcher(client::Route::Events, &self.range, snapshot.revision())
+            .watcher(rpc_client::Route::Events, &self.range, snapshot.revision())
             .audited();
         // The revision that a stale cache has to reach before it is fresh again.
         let (mut goal, mut is_proxied) = (None, false);
@@ -129,7 +129,7 @@ impl Follower {
         let matches = match timeout(PATIENCE, &mut matches).await {
             Ok(matches) => matches,
             Err(_) => {
-                self.report(client::Error::Timeout.into());
+                self.report(rpc_client::Error::Timeout.into());
                 matches.await
             }
         };

@@ -7,7 +7,7 @@ use crate::keys::{put, swap};
 use crate::retry::{jitter, pause, random};
 use crate::{Client, Error, KeyValue, Result};
 use bytes::Bytes;
-use client::{KeepAlive, Lapse, Moment, Notice, Route, Watcher};
+use rpc_client::{KeepAlive, Lapse, Moment, Notice, Route, Watcher};
 use model::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use model::{KeyRange, Rejection};
 use std::convert::Infallible;
@@ -109,7 +109,7 @@ impl Keeper {
     }
 
     /// Tries the old lease first. It survives an outage of the whole cluster, so the key need never disappear.
-    async fn revive(&self, renewals: &mut KeepAlive) -> client::Result<()> {
+    async fn revive(&self, renewals: &mut KeepAlive) -> rpc_client::Result<()> {
         if !renewals.revive().await? {
             let (sent, ttl) = self.client.persist(|| self.grant()).await?;
             renewals.granted(sent, ttl);
@@ -118,7 +118,7 @@ impl Keeper {
     }
 
     /// Returns the TTL, and the time from which it counts.
-    async fn grant(&self) -> client::Result<(Moment, i64)> {
+    async fn grant(&self) -> rpc_client::Result<(Moment, i64)> {
         let (raw, sent) = (&self.client.raw, Moment::now());
         let request = LeaseGrantRequest {
             id: self.lease,
@@ -184,7 +184,7 @@ impl Keeper {
 }
 
 /// Waits for a change of the key, or for a new stream, before which a restore may have changed it without an event.
-async fn may_have_changed(watcher: &mut Watcher) -> client::Result<()> {
+async fn may_have_changed(watcher: &mut Watcher) -> rpc_client::Result<()> {
     while !matches!(
         watcher.next_notice().await?,
         Notice::Response(_) | Notice::Confirmed { .. }
@@ -197,7 +197,7 @@ async fn keep_lease(renewals: &mut KeepAlive) -> Error {
     while let Ok(Some(_)) = renewals.next().await {}
     match renewals.lapse() {
         Lapse::Failed(error) => Error::from(error),
-        Lapse::Gone => Error::Other(client::Error::SessionExpired),
+        Lapse::Gone => Error::Other(rpc_client::Error::SessionExpired),
         _ => Error::Unavailable("the lease was not renewed in time".to_owned()),
     }
 }

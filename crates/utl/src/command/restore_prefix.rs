@@ -5,7 +5,7 @@ mod snapshot;
 use crate::backup_cli::{Connection, RestorePrefix};
 use crate::{Result, log, source};
 use bytes::Bytes;
-use client::{Client, Tls};
+use rpc_client::{Client, Tls};
 use ctl::print::{Format, Printer, Summary};
 use ctl::{BlockingClient, Failure, go};
 use model::KeyRange;
@@ -31,7 +31,7 @@ pub fn run(flags: &RestorePrefix, printer: &Printer, engines: Engines) -> Result
         ));
     }
     let prefix = Bytes::copy_from_slice(prefix.as_bytes());
-    let range = KeyRange::new(prefix.clone(), client::kv::prefix_end(&prefix));
+    let range = KeyRange::new(prefix.clone(), rpc_client::kv::prefix_end(&prefix));
     let is_snapshot = Path::new(&flags.source.from).is_file();
     let request = (!is_snapshot).then(|| request(flags)).transpose()?;
     // A wrong address or a missing permission must not wait for the download.
@@ -262,7 +262,7 @@ fn connect(flags: &Connection) -> Result<(Runtime, BlockingClient)> {
             Some(user.split_once(':').ok_or_else(missing)?)
         }
     };
-    let options = client::Options {
+    let options = rpc_client::Options {
         endpoints: flags
             .endpoints
             .iter()
@@ -278,7 +278,7 @@ fn connect(flags: &Connection) -> Result<(Runtime, BlockingClient)> {
             identity,
             ..Tls::default()
         }),
-        ..client::Options::default()
+        ..rpc_client::Options::default()
     };
     // A thread of its own keeps the connection alive during the download.
     let mut runtime = tokio::runtime::Builder::new_multi_thread();

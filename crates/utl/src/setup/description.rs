@@ -3,7 +3,7 @@
 use super::names::{self, Machine, ROOT};
 use super::settings::{self, TOKEN};
 use crate::Result;
-use client::pb::authpb::Permission;
+use rpc_client::pb::authpb::Permission;
 use ctl::Failure;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, MapAccess, Visitor};

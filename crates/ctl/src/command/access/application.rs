@@ -5,11 +5,11 @@ use crate::go::quote;
 use crate::shell;
 use bytes::Bytes;
 use clap::Args;
-use client::Client;
-use client::kv::prefix_end;
-use client::pb::authpb::Permission;
-use client::pb::authpb::permission::Type;
-use client::pb::etcdserverpb::{
+use rpc_client::Client;
+use rpc_client::kv::prefix_end;
+use rpc_client::pb::authpb::Permission;
+use rpc_client::pb::authpb::permission::Type;
+use rpc_client::pb::etcdserverpb::{
     AuthRoleAddRequest, AuthRoleGetRequest, AuthRoleGrantPermissionRequest, AuthStatusRequest,
     AuthUserGetRequest, AuthUserGrantRoleRequest, AuthUserListRequest,
 };

@@ -6,8 +6,8 @@ use crate::exit::Result;
 use crate::manual::Page;
 use crate::print::{Format, Report, Summary};
 use clap::Subcommand;
-use client::Client;
-use client::pb::etcdserverpb::{
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest, AuthUserGrantRoleRequest,
 };
 use model::Rejection;
@@ -94,7 +94,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
 }
 
 /// Enables authentication. Grants the role root to the user root if only that is missing.
-async fn enable(client: &Client) -> client::Result<()> {
+async fn enable(client: &Client) -> rpc_client::Result<()> {
     match client.auth_enable(AuthEnableRequest {}).await {
         Err(error) if error.is(Rejection::RootRoleNotGranted) => {}
         other => return other.map(|_| ()),

@@ -7,10 +7,10 @@ use crate::manual::Page;
 use crate::print::Report;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
-use client::kv::prefix_end;
-use client::pb::authpb::Permission;
-use client::pb::authpb::permission::Type;
-use client::pb::etcdserverpb::{
+use rpc_client::kv::prefix_end;
+use rpc_client::pb::authpb::Permission;
+use rpc_client::pb::authpb::permission::Type;
+use rpc_client::pb::etcdserverpb::{
     AuthRoleAddRequest, AuthRoleDeleteRequest, AuthRoleGetRequest, AuthRoleGrantPermissionRequest,
     AuthRoleListRequest, AuthRoleRevokePermissionRequest,
 };

@@ -7,8 +7,8 @@ use crate::exit::{Failure, Result, report};
 use crate::manual::Page;
 use crate::print::{Format, Printer, Report};
 use clap::{ArgAction, Subcommand};
-use client::pb::authpb::UserAddOptions;
-use client::pb::etcdserverpb::{
+use rpc_client::pb::authpb::UserAddOptions;
+use rpc_client::pb::etcdserverpb::{
     AuthRoleGetRequest, AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserDeleteRequest,
     AuthUserGetRequest, AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
 };
@@ -128,7 +128,7 @@ impl Command {
 }
 
 /// Returns `None` if the server does not know who holds its leases.
-async fn count_leases(client: &client::Client, user: &str) -> Option<usize> {
+async fn count_leases(client: &rpc_client::Client, user: &str) -> Option<usize> {
     let listed = client.lease_leases(Default::default()).await.ok()?;
     let ids: Vec<i64> = listed.leases.iter().map(|lease| lease.id).collect();
     let known = crate::command::attribution::owners(client, &ids, &[])

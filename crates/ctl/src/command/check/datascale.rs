@@ -8,8 +8,8 @@ use crate::print::Summary;
 use crate::progress::Counter;
 use bytes::Bytes;
 use clap::Args;
-use client::Client;
-use client::pb::etcdserverpb::PutRequest;
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::PutRequest;
 use serde_json::json;
 use std::cell::RefCell;
 

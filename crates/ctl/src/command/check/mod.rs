@@ -10,9 +10,9 @@ use crate::grammar::ctl_name;
 use crate::manual::Page;
 use bytes::Bytes;
 use clap::Subcommand;
-use client::Client;
-use client::kv::prefix_end;
-use client::pb::etcdserverpb::{CompactionRequest, DefragmentRequest, DeleteRangeRequest, RangeRequest};
+use rpc_client::Client;
+use rpc_client::kv::prefix_end;
+use rpc_client::pb::etcdserverpb::{CompactionRequest, DefragmentRequest, DeleteRangeRequest, RangeRequest};
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[
     Page {

@@ -6,9 +6,9 @@ use crate::exit::Result;
 use crate::manual::Page;
 use crate::print::Report;
 use clap::Subcommand;
-use client::Client;
-use client::pb::etcdserverpb::alarm_request::AlarmAction;
-use client::pb::etcdserverpb::{AlarmMember, AlarmRequest, AlarmResponse};
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::alarm_request::AlarmAction;
+use rpc_client::pb::etcdserverpb::{AlarmMember, AlarmRequest, AlarmResponse};
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[
     Page {
@@ -60,12 +60,12 @@ pub async fn run(context: &Context, command: Command) -> Result {
     context.print(Report::Alarm(&response))
 }
 
-pub async fn list(client: &Client) -> client::Result<AlarmResponse> {
+pub async fn list(client: &Client) -> rpc_client::Result<AlarmResponse> {
     client.alarm(AlarmRequest::default()).await
 }
 
 /// Clears each active alarm. The response lists all that were cleared.
-async fn disarm(client: &Client) -> client::Result<AlarmResponse> {
+async fn disarm(client: &Client) -> rpc_client::Result<AlarmResponse> {
     let mut cleared = AlarmResponse::default();
     for AlarmMember { member_id, alarm } in list(client).await?.alarms {
         let request = AlarmRequest {

@@ -8,7 +8,7 @@ use crate::manual::Page;
 use crate::print::Summary;
 use crate::progress;
 use clap::Args;
-use client::pb::etcdserverpb::DefragmentRequest;
+use rpc_client::pb::etcdserverpb::DefragmentRequest;
 use serde_json::json;
 use tokio::time::Instant;
 /// Documentation of the command.

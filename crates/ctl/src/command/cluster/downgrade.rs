@@ -5,8 +5,8 @@ use crate::exit::{Failure, Result};
 use crate::manual::Page;
 use crate::print::Report;
 use clap::Subcommand;
-use client::pb::etcdserverpb::DowngradeRequest;
-use client::pb::etcdserverpb::downgrade_request::DowngradeAction;
+use rpc_client::pb::etcdserverpb::DowngradeRequest;
+use rpc_client::pb::etcdserverpb::downgrade_request::DowngradeAction;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[
     Page {

@@ -10,8 +10,8 @@ use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::{Format, Health, Report};
 use clap::{Args, Subcommand};
-use client::Client;
-use client::pb::etcdserverpb::{
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::{
     AlarmType, HashKvRequest, LeaseTimeToLiveRequest, MemberListRequest, RangeRequest, StatusRequest,
     StatusResponse,
 };
@@ -139,8 +139,8 @@ async fn health(context: &Context, endpoints: Vec<String>) -> Result {
 
 /// The reason why an endpoint is unhealthy.
 enum Problem {
-    Connection(client::Error),
-    Request(client::Error),
+    Connection(rpc_client::Error),
+    Request(rpc_client::Error),
     /// With the member's report.
     SplitBrain(String),
     Other(String),
@@ -239,7 +239,7 @@ async fn check(context: &Context, endpoint: String) -> (Checked, Option<Reached>
 }
 
 /// A permission error comes after the quorum has agreed, so the member is healthy.
-fn ignore_denial<T>(response: client::Result<T>) -> client::Result<()> {
+fn ignore_denial<T>(response: rpc_client::Result<T>) -> rpc_client::Result<()> {
     match response {
         Err(error) if !error.is(model::Rejection::PermissionDenied) => Err(error),
         _ => Ok(()),
@@ -247,7 +247,7 @@ fn ignore_denial<T>(response: client::Result<T>) -> client::Result<()> {
 }
 
 /// Returns the active alarms. Listing them is a proposal, so those of a learner come from its findings.
-async fn alarms(client: &Client, is_learner: bool) -> client::Result<Vec<AlarmType>> {
+async fn alarms(client: &Client, is_learner: bool) -> rpc_client::Result<Vec<AlarmType>> {
     if !is_learner {
         let listed = alarm::list(client).await?.alarms;
         return Ok(listed.iter().map(|alarm| alarm.alarm()).collect());
@@ -317,7 +317,7 @@ fn split_brain(findings: &[Finding], errors: &[String], endpoint: &str) -> Optio
 pub async fn status_at(
     context: &Context,
     endpoint: &str,
-) -> Result<client::Result<(Client, StatusResponse)>> {
+) -> Result<rpc_client::Result<(Client, StatusResponse)>> {
     Ok(match context.client_at(endpoint, Purpose::Status).await? {
         Ok(client) => client
             .status(StatusRequest {})

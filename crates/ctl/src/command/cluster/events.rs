@@ -8,7 +8,7 @@ use crate::go;
 use crate::manual::Page;
 use crate::print::console::event;
 use clap::Args;
-use client::pb::quorate::console::v1::{OverviewRequest, OverviewResponse};
+use rpc_client::pb::quorate::console::v1::{OverviewRequest, OverviewResponse};
 use std::time::Duration;
 
 /// Documentation of the command.

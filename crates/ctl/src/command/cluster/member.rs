@@ -9,7 +9,7 @@ use crate::go::quote;
 use crate::manual::Page;
 use crate::print::{Format, Report};
 use clap::Subcommand;
-use client::pb::etcdserverpb::{
+use rpc_client::pb::etcdserverpb::{
     MemberAddRequest, MemberAddResponse, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
     MemberUpdateRequest,
 };

@@ -8,7 +8,7 @@ use crate::exit::{Failure, Result};
 use crate::manual::Page;
 use crate::print::Report;
 use clap::Args;
-use client::pb::etcdserverpb::MoveLeaderRequest;
+use rpc_client::pb::etcdserverpb::MoveLeaderRequest;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 /// Documentation of the command.

@@ -6,9 +6,9 @@ use crate::print::attribution::{self, Figure};
 use crate::print::console::printable;
 use crate::print::top;
 use clap::Args;
-use client::Client;
-use client::pb::quorate::attribution::v1::{LoadRequest, LoadResponse};
-use client::pb::quorate::console::v1::OverviewResponse;
+use rpc_client::Client;
+use rpc_client::pb::quorate::attribution::v1::{LoadRequest, LoadResponse};
+use rpc_client::pb::quorate::console::v1::OverviewResponse;
 use std::time::Duration;
 
 /// How long the overview waits for rankings that nobody asked for. In an outage, it matters more.
@@ -45,7 +45,7 @@ impl Rankings {
         } else {
             tokio::time::timeout(OPTIONAL_TIMEOUT, call)
                 .await
-                .unwrap_or(Err(client::Error::Timeout))
+                .unwrap_or(Err(rpc_client::Error::Timeout))
         };
         let mut load = response.map_err(|error| {
             if error.is_unimplemented() {

@@ -2,9 +2,9 @@
 
 use crate::context::Context;
 use crate::print::Format;
-use client::pb::etcdserverpb::{Member, MemberListRequest, StatusRequest};
-use client::pb::quorate::console::v1::ReplicaStatus;
-use client::{Client, Options};
+use rpc_client::pb::etcdserverpb::{Member, MemberListRequest, StatusRequest};
+use rpc_client::pb::quorate::console::v1::ReplicaStatus;
+use rpc_client::{Client, Options};
 use futures::future::{join, join_all};
 use model::Rejection;
 use std::time::Duration;
@@ -89,7 +89,7 @@ async fn fault(context: &Context, learner: &Member) -> Option<Fault> {
         Ok(Ok(status)) => (status.leader == 0).then_some(Fault::CutOff),
         // A learner that runs etcd refuses a login.
         Ok(Err(error)) if error.is(Rejection::NotSupportedForLearner) => None,
-        Ok(Err(error)) if !error.is_transient() && !matches!(error, client::Error::Unreachable(_)) => None,
+        Ok(Err(error)) if !error.is_transient() && !matches!(error, rpc_client::Error::Unreachable(_)) => None,
         Ok(Err(_)) | Err(_) => Some(Fault::Silent),
     }
 }
@@ -98,7 +98,7 @@ async fn fetch(
     context: &Context,
     client: &Client,
     learners: Vec<String>,
-) -> client::Result<Vec<ReplicaStatus>> {
+) -> rpc_client::Result<Vec<ReplicaStatus>> {
     match client.replicas().await {
         // The endpoint runs etcd, but a learner may run Quorate.
         Err(error) if error.is_unimplemented() => {

@@ -2,8 +2,8 @@
 
 use super::endpoint::status_at;
 use crate::context::Context;
-use client::Client;
-use client::pb::etcdserverpb::{MemberListRequest, StatusResponse};
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::{MemberListRequest, StatusResponse};
 use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -48,7 +48,7 @@ pub async fn run(context: &Context, Command::Save { args }: Command) -> Result {
         false => saving.await,
         true => tokio::time::timeout(context.timeout, saving)
             .await
-            .unwrap_or(Err(client::Error::Timeout.into())),
+            .unwrap_or(Err(rpc_client::Error::Timeout.into())),
     };
     if saved.is_err() {
         // Best effort: the file may not exist.
@@ -94,7 +94,7 @@ async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Resu
         let bar = Bar::new("Fetching");
         let mut syncs = Syncs::default();
         while let Some(piece) = stream.next().await {
-            let piece = piece.map_err(client::Error::from)?;
+            let piece = piece.map_err(rpc_client::Error::from)?;
             if version.is_empty() {
                 version = piece.version;
             }

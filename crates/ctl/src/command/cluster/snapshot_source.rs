@@ -3,7 +3,7 @@
 use super::endpoint::status_at;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use client::pb::etcdserverpb::StatusResponse;
+use rpc_client::pb::etcdserverpb::StatusResponse;
 use futures::future::try_join_all;
 use std::collections::BTreeSet;
 

@@ -11,7 +11,7 @@ use crate::print::console::json;
 use crate::print::{Format, Summary, age, top};
 use crate::{advice, go};
 use clap::Args;
-use client::pb::quorate::console::v1::{OverviewRequest, OverviewResponse};
+use rpc_client::pb::quorate::console::v1::{OverviewRequest, OverviewResponse};
 use futures::future::OptionFuture;
 use std::time::Duration;
 

@@ -9,8 +9,8 @@ use crate::grammar::parse_ttl;
 use crate::manual::Page;
 use crate::print::Report;
 use clap::Args;
-use client::pb::etcdserverpb::RangeResponse;
-use client::{Election, Observer};
+use rpc_client::pb::etcdserverpb::RangeResponse;
+use rpc_client::{Election, Observer};
 use prost::Message;
 use std::time::Duration;
 

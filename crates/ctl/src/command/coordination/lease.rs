@@ -8,7 +8,7 @@ use crate::grammar::{TTL_FORMS, ttl_with_unit};
 use crate::manual::Page;
 use crate::print::{self, Format, Report};
 use clap::Subcommand;
-use client::pb::etcdserverpb::{
+use rpc_client::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
 };
 /// Documentation of the command.
@@ -207,7 +207,7 @@ async fn owners(context: &Context, args: &[String]) -> Result {
 }
 
 /// Connects for a command that has no timeout. etcdctl reports each of its errors as a bad connection.
-async fn connect(context: &Context) -> Result<client::Client> {
+async fn connect(context: &Context) -> Result<rpc_client::Client> {
     let connected = context.client_without_timeout().await;
     connected.map_err(Failure::into_connection)
 }

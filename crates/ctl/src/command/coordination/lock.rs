@@ -15,8 +15,8 @@ use crate::job::{self, Event, Job, Signals, Supervisor};
 use crate::manual::Page;
 use crate::print::Format;
 use clap::{ArgMatches, Args};
-use client::pb::etcdserverpb::LeaseRevokeRequest;
-use client::{Mutex, Session};
+use rpc_client::pb::etcdserverpb::LeaseRevokeRequest;
+use rpc_client::{Mutex, Session};
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitStatus};
@@ -177,14 +177,14 @@ struct Patience {
 
 impl Patience {
     /// Waits for the cluster. An outage is an ordinary error, because it doesn't show that anyone else runs the job.
-    async fn answer<T>(&self, call: impl Future<Output = T>) -> client::Result<T> {
+    async fn answer<T>(&self, call: impl Future<Output = T>) -> rpc_client::Result<T> {
         let limit = self.left().max(self.for_call);
         let answer = tokio::time::timeout(limit, call).await;
-        answer.map_err(|_| client::Error::Timeout)
+        answer.map_err(|_| rpc_client::Error::Timeout)
     }
 
     /// Returns `None` if the lock is still taken when the time is up.
-    async fn acquire(&self, session: &Session, name: &str) -> client::Result<Option<Mutex>> {
+    async fn acquire(&self, session: &Session, name: &str) -> rpc_client::Result<Option<Mutex>> {
         if self.for_lock != Some(Duration::ZERO) {
             let waiting = tokio::time::timeout(self.left(), Mutex::lock(session, name));
             if let Ok(mutex) = waiting.await {
@@ -241,7 +241,7 @@ impl LockedJob<'_> {
         };
         let released = tokio::select! {
             released = mutex.release() => released,
-            () = impatience => Err(client::Error::Timeout),
+            () = impatience => Err(rpc_client::Error::Timeout),
         };
         if matches!(released, Ok(true)) {
             revoke(self.session, self.timeout).await;

@@ -2,8 +2,8 @@
 
 use crate::advice;
 use crate::exit::Failure;
-use client::pb::etcdserverpb::{LeaseTimeToLiveRequest, StatusRequest};
-use client::{Lapse, Session};
+use rpc_client::pb::etcdserverpb::{LeaseTimeToLiveRequest, StatusRequest};
+use rpc_client::{Lapse, Session};
 use model::Rejection;
 use std::fmt::Display;
 use std::time::Duration;
@@ -64,7 +64,7 @@ impl<'a> Loss<'a> {
     }
 }
 
-fn describe(error: &client::Error) -> String {
+fn describe(error: &rpc_client::Error) -> String {
     let advice = if error.is(Rejection::AuthFailed) {
         Some("The password has changed, or the user was deleted.")
     } else if error.is(Rejection::PermissionDenied) {

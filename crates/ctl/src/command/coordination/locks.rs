@@ -12,7 +12,7 @@ use crate::print::console::json;
 use crate::print::{Format, Summary};
 use crate::web::Plain;
 use clap::Args;
-use client::pb::quorate::console::v1::{LockQueue, LocksRequest, LocksResponse};
+use rpc_client::pb::quorate::console::v1::{LockQueue, LocksRequest, LocksResponse};
 use std::ffi::OsString;
 
 /// Documentation of the command.

@@ -10,7 +10,7 @@ use crate::manual::Page;
 use crate::print::attribution::{events, instances, is_claim, may_be_candidate, services};
 use crate::web::Plain;
 use clap::Args;
-use client::pb::quorate::attribution::v1::{LeasedKeysRequest, LeasedKeysResponse};
+use rpc_client::pb::quorate::attribution::v1::{LeasedKeysRequest, LeasedKeysResponse};
 use std::ffi::OsString;
 
 /// Documentation of the command.

@@ -7,8 +7,8 @@ use crate::go::quote;
 use crate::job::Signals;
 use crate::print::Report;
 use bytes::Bytes;
-use client::pb::etcdserverpb::RangeRequest;
-use client::{Client, Session, outlast_outage};
+use rpc_client::pb::etcdserverpb::RangeRequest;
+use rpc_client::{Client, Session, outlast_outage};
 use lease::lock::{self, Queue};
 use model::LeaseId;
 use std::convert::Infallible;
@@ -33,7 +33,7 @@ pub(super) async fn begin(client: &Client, ttl: i64) -> Result<(Session, Signals
 pub(super) async fn wait_for_turn<T>(
     session: &Session,
     name: &str,
-    turn: impl Future<Output = client::Result<T>>,
+    turn: impl Future<Output = rpc_client::Result<T>>,
 ) -> Result<T> {
     let result = tokio::select! {
         biased;
@@ -41,7 +41,7 @@ pub(super) async fn wait_for_turn<T>(
         never = announce_wait(session, name) => match never {},
     };
     match result {
-        Err(error @ client::Error::SessionExpired) => {
+        Err(error @ rpc_client::Error::SessionExpired) => {
             Err(Loss::note(session, Duration::ZERO).explain(error).await)
         }
         result => Ok(result?),

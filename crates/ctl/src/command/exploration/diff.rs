@@ -9,7 +9,7 @@ use crate::manual::Page;
 use crate::print::console::difference;
 use bytes::Bytes;
 use clap::Args;
-use client::pb::quorate::console::v1::{DiffRequest, DiffResponse};
+use rpc_client::pb::quorate::console::v1::{DiffRequest, DiffResponse};
 use futures::StreamExt;
 use std::ffi::OsString;
 

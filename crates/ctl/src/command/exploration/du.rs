@@ -8,7 +8,7 @@ use crate::exit::Result;
 use crate::manual::Page;
 use crate::print::attribution::sizes;
 use clap::Args;
-use client::pb::quorate::attribution::v1::{SizeNode, SizesRequest, SizesResponse};
+use rpc_client::pb::quorate::attribution::v1::{SizeNode, SizesRequest, SizesResponse};
 use std::ffi::OsString;
 
 /// Documentation of the command.

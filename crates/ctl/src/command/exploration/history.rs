@@ -12,11 +12,11 @@ use crate::print::attribution::author;
 use crate::print::console::{json, timed_change};
 use crate::print::{Format, Summary};
 use clap::Args;
-use client::pb::quorate::attribution::v1::{
+use rpc_client::pb::quorate::attribution::v1::{
     Author, AuthorsRequest, AuthorsResponse, KeyRevision, WatchersRequest,
 };
-use client::pb::quorate::console::v1::{Change, HistoryRequest, HistoryResponse, RevisionTime};
-use client::{Client, kv};
+use rpc_client::pb::quorate::console::v1::{Change, HistoryRequest, HistoryResponse, RevisionTime};
+use rpc_client::{Client, kv};
 use futures::StreamExt;
 use std::ffi::OsString;
 

@@ -10,8 +10,8 @@ use crate::print::console::search_match;
 use crate::progress::{Bar, KEYS};
 use bytes::Bytes;
 use clap::Args;
-use client::pb::quorate::console::v1::search_request::Target;
-use client::pb::quorate::console::v1::{SearchRequest, SearchResponse};
+use rpc_client::pb::quorate::console::v1::search_request::Target;
+use rpc_client::pb::quorate::console::v1::{SearchRequest, SearchResponse};
 use futures::StreamExt;
 use std::ffi::OsString;
 

@@ -8,8 +8,8 @@ use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::console::tree;
 use clap::Args;
-use client::Client;
-use client::pb::quorate::console::v1::{TreeRequest, TreeResponse};
+use rpc_client::Client;
+use rpc_client::pb::quorate::console::v1::{TreeRequest, TreeResponse};
 use std::ffi::OsString;
 
 /// Documentation of the command.
@@ -61,7 +61,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
 }
 
 /// Reads all nodes up to the limit. A level with only one node is skipped, as in `/registry/` below `/`.
-async fn read(client: &Client, mut request: TreeRequest) -> client::Result<TreeResponse> {
+async fn read(client: &Client, mut request: TreeRequest) -> rpc_client::Result<TreeResponse> {
     loop {
         let response = read_level(client, request.clone()).await?;
         match &response.nodes[..] {
@@ -72,7 +72,7 @@ async fn read(client: &Client, mut request: TreeRequest) -> client::Result<TreeR
 }
 
 /// Reads the nodes of one level up to the limit. A large level arrives in parts.
-pub(crate) async fn read_level(client: &Client, request: TreeRequest) -> client::Result<TreeResponse> {
+pub(crate) async fn read_level(client: &Client, request: TreeRequest) -> rpc_client::Result<TreeResponse> {
     let mut response = client.tree(request.clone()).await?;
     while !response.cursor.is_empty() && (response.nodes.len() as i64) < request.limit {
         let next = TreeRequest {

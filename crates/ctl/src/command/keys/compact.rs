@@ -6,7 +6,7 @@ use crate::exit::{Failure, Result};
 use crate::manual::Page;
 use crate::print::Summary;
 use clap::Args;
-use client::pb::etcdserverpb::CompactionRequest;
+use rpc_client::pb::etcdserverpb::CompactionRequest;
 use serde_json::json;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {

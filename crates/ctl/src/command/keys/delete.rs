@@ -9,8 +9,8 @@ use crate::manual::Page;
 use crate::print::Report;
 use bytes::Bytes;
 use clap::Args;
-use client::pb::etcdserverpb::{DeleteRangeRequest, RangeRequest};
-use client::{Client, kv};
+use rpc_client::pb::etcdserverpb::{DeleteRangeRequest, RangeRequest};
+use rpc_client::{Client, kv};
 use restore_prefix::Revisions;
 use std::ffi::{OsStr, OsString};
 /// Documentation of the command.

@@ -3,12 +3,12 @@
 use crate::context::revision;
 use crate::exit::{Failure, Result};
 use bytes::Bytes;
-use client::pb::etcdserverpb::request_op::Request;
-use client::pb::etcdserverpb::response_op::Response;
-use client::pb::etcdserverpb::{
+use rpc_client::pb::etcdserverpb::request_op::Request;
+use rpc_client::pb::etcdserverpb::response_op::Response;
+use rpc_client::pb::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, RangeRequest, RequestOp, TxnRequest,
 };
-use client::{Client, kv};
+use rpc_client::{Client, kv};
 use model::{ChangeTag, KeyRange};
 use restore_prefix::Revisions;
 use support::seeded_bugs::seeded_bug;
@@ -64,7 +64,7 @@ async fn delete_next(
     rest: &mut DeleteRangeRequest,
     size: u32,
     first: i64,
-) -> client::Result<(DeleteRangeResponse, bool)> {
+) -> rpc_client::Result<(DeleteRangeResponse, bool)> {
     let request = RangeRequest {
         key: rest.key.clone(),
         range_end: rest.range_end.clone(),
@@ -90,7 +90,7 @@ pub(crate) async fn delete_as_part(
     request: DeleteRangeRequest,
     any_key: Bytes,
     first: i64,
-) -> client::Result<DeleteRangeResponse> {
+) -> rpc_client::Result<DeleteRangeResponse> {
     let tag = ChangeTag { first, message: "" }.condition(any_key, true);
     let delete = vec![RequestOp {
         request: Some(Request::RequestDeleteRange(request)),
@@ -105,7 +105,7 @@ pub(crate) async fn delete_as_part(
     let Some(Response::ResponseDeleteRange(mut deleted)) =
         response.responses.pop().and_then(|op| op.response)
     else {
-        return Err(client::Error::Malformed(
+        return Err(rpc_client::Error::Malformed(
             "the response has no deletion".to_owned(),
         ));
     };

@@ -8,8 +8,8 @@ use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::{Format, Printer, Report};
 use clap::Args;
-use client::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
-use client::pb::etcdserverpb::{RangeRequest, RangeResponse};
+use rpc_client::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
+use rpc_client::pb::etcdserverpb::{RangeRequest, RangeResponse};
 use futures::StreamExt;
 use std::ffi::OsString;
 /// Documentation of the command.
@@ -91,7 +91,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             let streamed = streamed(&client, request);
             tokio::time::timeout(context.timeout, streamed)
                 .await
-                .unwrap_or(Err(client::Error::Timeout.into()))?
+                .unwrap_or(Err(rpc_client::Error::Timeout.into()))?
         }
     };
     if flags.count_only && context.printer.format != Format::Fields {
@@ -111,11 +111,11 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     Ok(printer.print(&Report::Get(&response))?)
 }
 
-async fn streamed(client: &client::Client, request: RangeRequest) -> Result<RangeResponse> {
+async fn streamed(client: &rpc_client::Client, request: RangeRequest) -> Result<RangeResponse> {
     let mut stream = client.range_stream(request).await?;
     let mut whole = RangeResponse::default();
     while let Some(part) = stream.next().await {
-        let part = part.map_err(client::Error::from)?;
+        let part = part.map_err(rpc_client::Error::from)?;
         let Some(part) = part.range_response else {
             continue;
         };

@@ -8,8 +8,8 @@ use crate::manual::Page;
 use crate::print::Report;
 use bytes::Bytes;
 use clap::Args;
-use client::Outcome;
-use client::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, PutRequest};
+use rpc_client::Outcome;
+use rpc_client::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, PutRequest};
 use std::ffi::OsString;
 use std::io::Read;
 /// Documentation of the command.

@@ -12,8 +12,8 @@ use crate::manual::Page;
 use crate::print::{Printer, Report};
 use bytes::Bytes;
 use clap::{Args, FromArgMatches};
-use client::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
-use client::{Client, Watcher, kv};
+use rpc_client::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use rpc_client::{Client, Watcher, kv};
 use std::convert::Infallible;
 use std::ffi::OsString;
 use std::io::BufRead;
@@ -202,7 +202,7 @@ async fn follow(
             }
             Err(error) => {
                 print_error!("watch was canceled ({error})");
-                if let client::Error::WatchEnded(response) = error {
+                if let rpc_client::Error::WatchEnded(response) = error {
                     printer.print(&Report::Watch(&response))?;
                 }
                 return Ok(());

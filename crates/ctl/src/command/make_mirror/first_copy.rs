@@ -4,9 +4,9 @@ use crate::command::keys::delete_batches::delete_as_part;
 use crate::context::revision;
 use crate::undo;
 use bytes::Bytes;
-use client::pb::etcdserverpb::request_op::Request;
-use client::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
-use client::{Client, Outcome, kv, outlast_outage};
+use rpc_client::pb::etcdserverpb::request_op::Request;
+use rpc_client::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
+use rpc_client::{Client, Outcome, kv, outlast_outage};
 use model::{ChangeTag, Rejection};
 use restore_prefix::Revisions;
 
@@ -41,7 +41,7 @@ impl<'a> FirstCopy<'a> {
     }
 
     /// Writes a key. After a failure with an unknown outcome, it looks before it writes again.
-    pub(super) async fn put(&mut self, put: PutRequest) -> client::Result<()> {
+    pub(super) async fn put(&mut self, put: PutRequest) -> rpc_client::Result<()> {
         if self.seen == 0 {
             self.read(&put.key).await?;
         }
@@ -59,7 +59,7 @@ impl<'a> FirstCopy<'a> {
                 Ok(written) => break written,
                 Err(error) if error.is_transient() => tokio::time::sleep(super::PAUSE).await,
                 // A transaction around the largest value can exceed the limit of requests.
-                Err(client::Error::Rejected { .. }) if is_tagged => is_tagged = false,
+                Err(rpc_client::Error::Rejected { .. }) if is_tagged => is_tagged = false,
                 Err(error) => return Err(error),
             }
             let seen = self.seen;
@@ -77,7 +77,7 @@ impl<'a> FirstCopy<'a> {
     }
 
     /// A tag holds either for an existing key or for a missing one. A put in both branches would double the request.
-    async fn put_tagged(&mut self, put: &PutRequest) -> client::Result<i64> {
+    async fn put_tagged(&mut self, put: &PutRequest) -> rpc_client::Result<i64> {
         let tag = ChangeTag {
             first: self.first,
             message: "",
@@ -99,7 +99,7 @@ impl<'a> FirstCopy<'a> {
     }
 
     /// Returns the value of a key and its revision, if it exists and the user may read it.
-    async fn read(&mut self, key: &Bytes) -> client::Result<Option<(Bytes, i64)>> {
+    async fn read(&mut self, key: &Bytes) -> rpc_client::Result<Option<(Bytes, i64)>> {
         let request = RangeRequest {
             key: key.clone(),
             ..Default::default()
@@ -118,7 +118,7 @@ impl<'a> FirstCopy<'a> {
         Ok(found.map(|found| (found.value, found.mod_revision)))
     }
 
-    pub(super) async fn delete(&mut self, key: Bytes) -> client::Result<()> {
+    pub(super) async fn delete(&mut self, key: Bytes) -> rpc_client::Result<()> {
         let request = DeleteRangeRequest {
             key: key.clone(),
             ..Default::default()

@@ -12,13 +12,13 @@ use crate::manual::Page;
 use crate::print::Summary;
 use bytes::Bytes;
 use clap::{ArgAction, Args, ValueHint};
-use client::kv::{self, prefix_end};
-use client::pb::etcdserverpb::request_op::Request;
-use client::pb::etcdserverpb::{
+use rpc_client::kv::{self, prefix_end};
+use rpc_client::pb::etcdserverpb::request_op::Request;
+use rpc_client::pb::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
 };
-use client::pb::mvccpb::event::EventType;
-use client::{Client, Outcome, Tls, outlast_outage};
+use rpc_client::pb::mvccpb::event::EventType;
+use rpc_client::{Client, Outcome, Tls, outlast_outage};
 use first_copy::FirstCopy;
 use overlap::{Side, overlaps};
 use stale::{Policy, StaleKeys};
@@ -191,7 +191,7 @@ struct Mirror {
 }
 
 impl Mirror {
-    async fn overlaps_itself(&self) -> client::Result<bool> {
+    async fn overlaps_itself(&self) -> rpc_client::Result<bool> {
         let side = |client, prefix| Side { client, prefix };
         overlaps(side(&self.from, &self.prefix), side(&self.to, &self.new_prefix)).await
     }

@@ -1,8 +1,8 @@
 //! Finds out whether the destination of a mirror overlaps its source, where `--prune` would delete original keys.
 
 use bytes::Bytes;
-use client::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, RangeRequest};
-use client::{Client, Result, outlast_outage};
+use rpc_client::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, RangeRequest};
+use rpc_client::{Client, Result, outlast_outage};
 use model::Rejection;
 use std::hash::{BuildHasher, RandomState};
 

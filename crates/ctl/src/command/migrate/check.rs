@@ -173,7 +173,7 @@ fn major_minor(version: &str) -> Option<(u32, u32)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use client::pb::etcdserverpb::{AlarmMember, DowngradeInfo, HashKvResponse, Member, StatusResponse};
+    use rpc_client::pb::etcdserverpb::{AlarmMember, DowngradeInfo, HashKvResponse, Member, StatusResponse};
 
     fn cluster(versions: &[&str]) -> ClusterState {
         let status = |version: &&str| {
@@ -205,11 +205,11 @@ mod tests {
     fn a_missing_hash_is_reported_with_its_cause() {
         let mut cluster = cluster(&["3.7.1"; 3]);
         cluster.hashes.pop();
-        cluster.hash_error = Some(client::Error::Timeout);
+        cluster.hash_error = Some(rpc_client::Error::Timeout);
         assert_eq!(worst(&cluster), "risky");
         assert!(compare(&cluster).1.contains("deadline exceeded"));
         cluster.hashes.clear();
-        cluster.hash_error = Some(client::Error::Rejected {
+        cluster.hash_error = Some(rpc_client::Error::Rejected {
             code: 7.into(),
             message: "etcdserver: permission denied".into(),
         });

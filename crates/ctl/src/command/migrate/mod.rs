@@ -8,10 +8,10 @@ use crate::context::{Context, Purpose};
 use crate::exit::Result;
 use crate::manual::Page;
 use clap::Subcommand;
-use client::pb::etcdserverpb::{
+use rpc_client::pb::etcdserverpb::{
     AlarmMember, HashKvRequest, HashKvResponse, Member, MemberListRequest, StatusResponse,
 };
-use client::pb::quorate::sites::v1::StateRequest;
+use rpc_client::pb::quorate::sites::v1::StateRequest;
 
 /// Documentation of the commands.
 pub const PAGES: &[Page] = &[
@@ -58,7 +58,7 @@ struct ClusterState {
     /// Hashes of the members at the same revision. A member may have compacted it meanwhile.
     hashes: Vec<HashKvResponse>,
     /// The reason why a member has returned no hash.
-    hash_error: Option<client::Error>,
+    hash_error: Option<rpc_client::Error>,
     alarms: Vec<AlarmMember>,
     /// One for each member: its program and version, such as `quorate/0.1.0`. `None` for etcd.
     programs: Vec<Option<String>>,

@@ -4,7 +4,7 @@ use super::ClusterState;
 use super::check::{Outcome, compare};
 use crate::go::table;
 use crate::print::Summary;
-use client::pb::etcdserverpb::StatusResponse;
+use rpc_client::pb::etcdserverpb::StatusResponse;
 use serde_json::{Value, json};
 
 /// A member that is further behind has not caught up yet. Some entries are always in flight.

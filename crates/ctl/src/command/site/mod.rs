@@ -10,9 +10,9 @@ use crate::context::{Context, Purpose};
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
 use clap::Subcommand;
-use client::Client;
-use client::pb::etcdserverpb::{Member, StatusResponse};
-use client::pb::quorate::sites::v1::{StateRequest, StateResponse};
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::{Member, StatusResponse};
+use rpc_client::pb::quorate::sites::v1::{StateRequest, StateResponse};
 
 /// Documentation of the commands.
 pub const PAGES: &[Page] = &[
@@ -77,7 +77,7 @@ fn names(members: &[Member], ids: impl IntoIterator<Item = u64>) -> String {
 }
 
 /// Returns the error of a request to `member`, without gRPC's codes.
-fn reason(error: &client::Error, member: &str) -> String {
+fn reason(error: &rpc_client::Error, member: &str) -> String {
     match error.is_unimplemented() {
         true => format!("{member} runs etcd or an earlier version"),
         false => plain(error),
@@ -85,7 +85,7 @@ fn reason(error: &client::Error, member: &str) -> String {
 }
 
 /// Returns the failure of a request to `member`, with the words of [`reason`].
-fn failure(error: client::Error, member: &str) -> Failure {
+fn failure(error: rpc_client::Error, member: &str) -> Failure {
     Failure::error(reason(&error, member)).because(error)
 }
 
@@ -97,8 +97,8 @@ async fn status_of(context: &Context, member: &Member) -> std::result::Result<St
 
 /// Connects to one member, and returns its state. Needs no quorum.
 async fn state_at(context: &Context, endpoint: &str) -> Result<(Client, StateResponse)> {
-    let failed = |error: client::Error| {
-        let is_silent = error.is_transient() || matches!(error, client::Error::Unreachable(_));
+    let failed = |error: rpc_client::Error| {
+        let is_silent = error.is_transient() || matches!(error, rpc_client::Error::Unreachable(_));
         let advice = "It may have the newest data. If it is lost, leave it out of --endpoints.";
         let reason = reason(&error, "it");
         Failure::error(format!("cannot get the state of {endpoint}: {reason}"))

@@ -3,7 +3,7 @@
 use super::status_of;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use client::pb::etcdserverpb::Member;
+use rpc_client::pb::etcdserverpb::Member;
 
 /// Fails if a voter among `members` has a leader. Lists those that do not respond.
 pub(super) async fn check(context: &Context, members: &[&Member], force: bool) -> Result {

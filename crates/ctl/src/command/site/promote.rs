@@ -8,9 +8,9 @@ use super::{name, names, old_site, state_at, switch, writes};
 use crate::context::{Context, revision};
 use crate::exit::{Failure, Result};
 use crate::print::Summary;
-use client::Client;
-use client::pb::etcdserverpb::Member;
-use client::pb::quorate::sites::v1::{PromoteRequest, PromoteResponse, StateResponse};
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::Member;
+use rpc_client::pb::quorate::sites::v1::{PromoteRequest, PromoteResponse, StateResponse};
 use futures::future::try_join;
 use serde_json::json;
 use std::time::Duration;
@@ -83,7 +83,7 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
         );
         match newest.client.promote_site(trial.clone()).await {
             Ok(_) => request.replicas = trial.replicas,
-            Err(client::Error::Rejected { message, .. })
+            Err(rpc_client::Error::Rejected { message, .. })
                 if model::sentences::reports_cannot_follow(&message) =>
             {
                 print_error!("Warning: {message}, so it cannot be kept.")

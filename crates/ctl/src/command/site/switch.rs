@@ -4,10 +4,10 @@ use super::{name, names, reason, state_at, writes};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::print::Summary;
-use client::pb::etcdserverpb::{Member, MemberListRequest, StatusRequest};
-use client::pb::quorate::sites::v1::switch_step::Action;
-use client::pb::quorate::sites::v1::{SwitchRequest, SwitchStep};
-use client::{Client, Options};
+use rpc_client::pb::etcdserverpb::{Member, MemberListRequest, StatusRequest};
+use rpc_client::pb::quorate::sites::v1::switch_step::Action;
+use rpc_client::pb::quorate::sites::v1::{SwitchRequest, SwitchStep};
+use rpc_client::{Client, Options};
 use model::Rejection;
 use serde_json::json;
 use std::time::Duration;
@@ -194,7 +194,7 @@ async fn step(
     client: &Client,
     members: &[Member],
     (voters, dry_run): (&[u64], bool),
-) -> client::Result<Vec<SwitchStep>> {
+) -> rpc_client::Result<Vec<SwitchStep>> {
     let status = client.status(StatusRequest {}).await?;
     let is_elsewhere =
         |it: &&Member| it.id == status.leader && status.header.is_some_and(|own| own.member_id != it.id);

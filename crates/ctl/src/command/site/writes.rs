@@ -4,8 +4,8 @@ use super::status_of;
 use crate::advice::plain;
 use crate::context::Context;
 use crate::exit::Failure;
-use client::Client;
-use client::pb::etcdserverpb::{AlarmRequest, Member};
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::{AlarmRequest, Member};
 
 /// Returns why a cluster with these voters rejects writes, if it does.
 pub(super) async fn obstacle(

@@ -14,7 +14,7 @@ use crate::print::{self, Format};
 use crate::progress::Counter;
 use bytes::Bytes;
 use clap::Args;
-use client::Outcome;
+use rpc_client::Outcome;
 use model::{ChangeTag, KeyRange, Rejection};
 use restore_prefix::{Action, Change, Difference, Kv, Neighbours, Plan, Revisions, Scope};
 use serde_json::json;

@@ -12,11 +12,11 @@ use crate::replay::Replay;
 use crate::{go, progress, undo};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
-use client::pb::etcdserverpb::RangeRequest;
-use client::pb::mvccpb::KeyValue;
-use client::pb::quorate::attribution::v1::{Author, AuthorsRequest, KeyRevision, author::Kind};
-use client::pb::quorate::console::v1::RevisionTime;
-use client::{Client, kv};
+use rpc_client::pb::etcdserverpb::RangeRequest;
+use rpc_client::pb::mvccpb::KeyValue;
+use rpc_client::pb::quorate::attribution::v1::{Author, AuthorsRequest, KeyRevision, author::Kind};
+use rpc_client::pb::quorate::console::v1::RevisionTime;
+use rpc_client::{Client, kv};
 use model::KeyRange;
 use restore_prefix::Revisions;
 use serde_json::json;
@@ -103,7 +103,7 @@ async fn offer(client: &Client, program: &str, prefix: &Bytes, row: &Row, compac
 }
 
 /// Like [`undoable`], with one row for all revisions of a bulk operation, and with authors.
-async fn changes(client: &Client, range: &KeyRange, limit: usize) -> client::Result<(Vec<Row>, i64)> {
+async fn changes(client: &Client, range: &KeyRange, limit: usize) -> rpc_client::Result<(Vec<Row>, i64)> {
     let mut revisions_max = limit;
     loop {
         let (mut rows, compacted) = undoable(client, range, revisions_max).await?;
@@ -160,7 +160,7 @@ fn join(rows: Vec<Row>) -> Vec<Row> {
 }
 
 /// Like [`search`], without rows for keys that have got a lease since, which a rollback skips too.
-async fn undoable(client: &Client, range: &KeyRange, limit: usize) -> client::Result<(Vec<Row>, i64)> {
+async fn undoable(client: &Client, range: &KeyRange, limit: usize) -> rpc_client::Result<(Vec<Row>, i64)> {
     let mut leased = HashSet::new();
     loop {
         let (rows, compacted) = search(client, range, limit, &leased).await?;
@@ -197,7 +197,7 @@ async fn search(
     range: &KeyRange,
     limit: usize,
     skipped: &HashSet<Bytes>,
-) -> client::Result<(Vec<Row>, i64)> {
+) -> rpc_client::Result<(Vec<Row>, i64)> {
     let mut last = revision(&client.range(probe(range)).await?.header);
     let mut rows = Vec::new();
     let mut compacted = 0;
@@ -205,7 +205,7 @@ async fn search(
     while rows.len() < limit && last > compacted.max(1) {
         let base = (last - window).max(compacted).max(1);
         match replay(client, range, base, last, limit - rows.len(), skipped).await {
-            Err(client::Error::WatchEnded(end)) if end.compact_revision > compacted => {
+            Err(rpc_client::Error::WatchEnded(end)) if end.compact_revision > compacted => {
                 compacted = end.compact_revision
             }
             found => {
@@ -226,7 +226,7 @@ async fn replay(
     last: i64,
     limit: usize,
     skipped: &HashSet<Bytes>,
-) -> client::Result<VecDeque<Row>> {
+) -> rpc_client::Result<VecDeque<Row>> {
     let mut replay = Replay::begin(client, range, base..=last, true).await?;
     let mut rows = VecDeque::<Row>::new();
     while let Some(event) = replay.event().await? {

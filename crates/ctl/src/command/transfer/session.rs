@@ -7,7 +7,7 @@ use crate::exit::{Failure, Result};
 use crate::print::Printer;
 use crate::undo;
 use bytes::Bytes;
-use client::pb::etcdserverpb::RangeRequest;
+use rpc_client::pb::etcdserverpb::RangeRequest;
 use model::{KeyRange, Rejection};
 use restore_prefix::{CallError, Cluster, Error, RunError};
 use std::ffi::OsString;

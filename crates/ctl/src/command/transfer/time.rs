@@ -8,9 +8,9 @@ use crate::go;
 use crate::print::age::now_ms;
 use crate::print::console::time;
 use bytes::Bytes;
-use client::pb::quorate::console::v1::cluster_event::Kind;
-use client::pb::quorate::console::v1::{ClusterEvent, HistoryRequest, OverviewRequest, RevisionTime};
-use client::{Client, kv};
+use rpc_client::pb::quorate::console::v1::cluster_event::Kind;
+use rpc_client::pb::quorate::console::v1::{ClusterEvent, HistoryRequest, OverviewRequest, RevisionTime};
+use rpc_client::{Client, kv};
 use futures::StreamExt;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -77,7 +77,7 @@ impl History<'_> {
         prefix: &Bytes,
         first: i64,
         last: i64,
-    ) -> client::Result<Option<Change>> {
+    ) -> rpc_client::Result<Option<Change>> {
         let request = HistoryRequest {
             key: prefix.clone(),
             prefix: true,
@@ -107,7 +107,7 @@ impl History<'_> {
         prefix: &Bytes,
         latest: i64,
         time_ms: i64,
-    ) -> client::Result<(Option<Change>, Option<Change>)> {
+    ) -> rpc_client::Result<(Option<Change>, Option<Change>)> {
         let mut found = (None, None);
         let mut unknown = 1..latest + 1;
         while !unknown.is_empty() {
@@ -127,7 +127,7 @@ impl History<'_> {
     }
 
     /// Returns whether the changes that are compacted or have no time all precede a time.
-    async fn reaches(&mut self, before: Option<Change>, time_ms: i64) -> client::Result<bool> {
+    async fn reaches(&mut self, before: Option<Change>, time_ms: i64) -> rpc_client::Result<bool> {
         let bound = match before {
             Some(change) => Some(change),
             None if self.compacted == 0 => return Ok(true),
@@ -198,7 +198,7 @@ pub(super) async fn revision_at(context: &Context, prefix: &Bytes, time_ms: i64)
     }
 }
 
-fn failure(error: client::Error) -> Failure {
+fn failure(error: rpc_client::Error) -> Failure {
     if error.is_unimplemented() {
         return Failure::error(
             "--to-time needs Quorate with its console; etcd does not record when keys change\n\

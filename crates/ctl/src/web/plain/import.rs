@@ -2,8 +2,8 @@
 
 use crate::blocking::BlockingClient;
 use crate::web::json::{CallError, INTERNAL, INVALID_ARGUMENT};
-use client::Client;
-use client::pb::quorate::attribution::v1::{PreviewImportRequest, PreviewImportResponse};
+use rpc_client::Client;
+use rpc_client::pb::quorate::attribution::v1::{PreviewImportRequest, PreviewImportResponse};
 use key_file::{PreviewError, Upload};
 
 /// The default of the servers.

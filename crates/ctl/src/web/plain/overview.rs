@@ -2,11 +2,11 @@
 
 use super::Result;
 use bytes::Bytes;
-use client::pb::etcdserverpb::{
+use rpc_client::pb::etcdserverpb::{
     AlarmRequest, LeaseLeasesRequest, Member, MemberListRequest, RangeRequest, StatusRequest, StatusResponse,
 };
-use client::pb::quorate::console::v1::{MemberOverview, MemberStatus, OverviewResponse};
-use client::{Client, Options};
+use rpc_client::pb::quorate::console::v1::{MemberOverview, MemberStatus, OverviewResponse};
+use rpc_client::{Client, Options};
 use std::collections::HashMap;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -64,7 +64,7 @@ impl Observer {
             true => Ok(Ok(own.clone())),
             false => tokio::time::timeout(STATUS_TIMEOUT, self.status(&member.client_urls)).await,
         };
-        let status = status.unwrap_or(Err(client::Error::Timeout));
+        let status = status.unwrap_or(Err(rpc_client::Error::Timeout));
         MemberOverview {
             id: member.id,
             name: member.name,
@@ -88,7 +88,7 @@ impl Observer {
         }
     }
 
-    async fn status(&self, urls: &[String]) -> client::Result<StatusResponse> {
+    async fn status(&self, urls: &[String]) -> rpc_client::Result<StatusResponse> {
         let known = self.clients.lock().await.remove(urls);
         let options = Options {
             endpoints: urls.to_vec(),

@@ -3,8 +3,8 @@
 use super::import::TXN_OPS_MAX;
 use crate::blocking::BlockingClient;
 use crate::web::json::{CallError, INTERNAL, INVALID_ARGUMENT};
-use client::Client;
-use client::pb::quorate::attribution::v1::{PreviewRollbackRequest, PreviewRollbackResponse};
+use rpc_client::Client;
+use rpc_client::pb::quorate::attribution::v1::{PreviewRollbackRequest, PreviewRollbackResponse};
 use restore_prefix::PreviewLimits;
 
 pub(super) async fn preview(

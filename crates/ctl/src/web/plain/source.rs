@@ -3,9 +3,9 @@
 use super::super::json::{CallError, UNIMPLEMENTED};
 use crate::replay::Replay;
 use bytes::Bytes;
-use client::pb::etcdserverpb::{LeaseLeasesRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse};
-use client::pb::mvccpb::KeyValue;
-use client::{Client, kv};
+use rpc_client::pb::etcdserverpb::{LeaseLeasesRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse};
+use rpc_client::pb::mvccpb::KeyValue;
+use rpc_client::{Client, kv};
 use console::{ChangeVisitor, HistoryRead, Leases, QueryError, Source, Version, VersionVisitor};
 use model::{EventKind, KeyRange, LeaseId, Revision, RevisionKey};
 use prost::Message;
@@ -79,7 +79,7 @@ impl Remote {
     }
 
     /// Replays the revisions from `first` to `last` with a watch.
-    async fn replay(&self, read: &HistoryRead<'_>, first: i64, last: i64) -> client::Result<Window> {
+    async fn replay(&self, read: &HistoryRead<'_>, first: i64, last: i64) -> rpc_client::Result<Window> {
         let mut replay = Replay::begin(&self.client, read.range, first..=last, true).await?;
         let encode = |kv: KeyValue| -> Bytes {
             let value = if read.with_values { kv.value } else { Bytes::new() };
@@ -200,7 +200,7 @@ impl Source for Remote {
                 .runtime
                 .block_on(self.replay(read, (first - 1).max(self.oldest()).max(1), last))
             {
-                Err(client::Error::WatchEnded(end)) if end.compact_revision > self.oldest() => {
+                Err(rpc_client::Error::WatchEnded(end)) if end.compact_revision > self.oldest() => {
                     self.compacted.store(end.compact_revision, Relaxed);
                 }
                 window => break (window.map_err(failure)?, first, first == oldest),
@@ -267,7 +267,7 @@ impl Leases for RemoteLeases {
     }
 }
 
-fn failure(error: client::Error) -> QueryError {
+fn failure(error: rpc_client::Error) -> QueryError {
     let CallError { code, message, .. } = error.into();
     QueryError::Remote { code, message }
 }

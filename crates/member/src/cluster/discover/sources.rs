@@ -2,14 +2,14 @@
 
 use super::{InitialMembers, RegistryOptions};
 use anyhow::{Context, bail};
-use client::{Client, Tls};
+use rpc_client::{Client, Tls};
 use config::Config;
 use discovery::{DiscoveryClient, Resolver};
 use membership::{Cluster, InitialCluster};
 use tracing::{info, warn};
 
-async fn connect(options: &RegistryOptions) -> Result<Client, client::Error> {
-    Client::connect(client::Options {
+async fn connect(options: &RegistryOptions) -> Result<Client, rpc_client::Error> {
+    Client::connect(rpc_client::Options {
         endpoints: options.endpoints.clone(),
         dial_timeout: options.dial_timeout,
         timeout: Some(options.request_timeout),
@@ -21,7 +21,7 @@ async fn connect(options: &RegistryOptions) -> Result<Client, client::Error> {
             server_name: None,
             insecure_skip_verify: options.skip_verify,
         }),
-        ..client::Options::default()
+        ..rpc_client::Options::default()
     })
     .await
 }
@@ -66,7 +66,7 @@ pub(super) async fn from_registry(
     let client = loop {
         match connect(options).await {
             Ok(client) => break client,
-            Err(error @ (client::Error::Endpoint { .. } | client::Error::Certificate { .. })) => {
+            Err(error @ (rpc_client::Error::Endpoint { .. } | rpc_client::Error::Certificate { .. })) => {
                 return Err(error).context("discovery");
             }
             Err(error) => {

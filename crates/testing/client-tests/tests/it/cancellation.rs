@@ -1,7 +1,7 @@
 //! Cancels each recipe at each of its await points.
 
 use crate::world::{FOREVER, Store, soon, stored, until};
-use client::{Election, Mutex, Session};
+use rpc_client::{Election, Mutex, Session};
 use quorate_client::Client;
 use std::collections::BTreeMap;
 use std::task::Poll;

@@ -41,7 +41,7 @@ async fn fail_one_member(store: Store, test: &str) {
             let mut endpoints = cluster.endpoints();
             endpoints.rotate_left(failed);
             // Unlike `Client::connect`, this begins with the first endpoint.
-            let client = client::Client::connect(client::Options {
+            let client = rpc_client::Client::connect(rpc_client::Options {
                 endpoints: endpoints.clone(),
                 ..Default::default()
             });

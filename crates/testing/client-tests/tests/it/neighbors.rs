@@ -2,7 +2,7 @@
 
 use crate::relay::Relay;
 use crate::world::{Store, soon, until};
-use client::pb::etcdserverpb::WatchCreateRequest;
+use rpc_client::pb::etcdserverpb::WatchCreateRequest;
 use etcd_client::WatchOptions;
 use futures::FutureExt;
 use quorate_client::Client;

@@ -18,7 +18,7 @@ pub(crate) fn run(data: &[u8]) -> bool {
         3 => Address::parse(text)
             .is_ok_and(|address| !address.bind_target().is_empty() && !address.socket().is_empty()),
         4 => Address::parse_list(text).is_ok(),
-        5 => client::Endpoint::parse(text).is_ok(),
+        5 => rpc_client::Endpoint::parse(text).is_ok(),
         6 => txn::parse_compare(text).is_ok(),
         7 => txn::parse_op(text).is_ok(),
         8 => quoted(text),

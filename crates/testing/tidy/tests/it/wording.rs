@@ -11,8 +11,8 @@ const READERS: &[&str] = &[
     // Libraries that return only texts.
     "document/src/json.rs",
     "support/src/fs.rs",
-    "client/src/error.rs",
-    "client/src/transport/connection.rs",
+    "rpc-client/src/error.rs",
+    "rpc-client/src/transport/connection.rs",
     "ctl/src/go/mod.rs",
     "archive/src/destination/",
     "storage-rocksdb/",

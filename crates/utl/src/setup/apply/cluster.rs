@@ -4,9 +4,9 @@ use super::state::Listed;
 use crate::setup::description::Description;
 use crate::setup::folder::{CLIENTS, Folder};
 use crate::setup::names::ROOT;
-use client::pb::etcdserverpb::{Member, RangeRequest};
-use client::pb::quorate::sites::v1::{StateRequest, StateResponse};
-use client::{Client, Options, Tls};
+use rpc_client::pb::etcdserverpb::{Member, RangeRequest};
+use rpc_client::pb::quorate::sites::v1::{StateRequest, StateResponse};
+use rpc_client::{Client, Options, Tls};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -54,7 +54,7 @@ fn options(folder: &Folder, endpoints: Vec<String>, timeout: Duration) -> Option
     }
 }
 
-async fn probe(options: Options) -> client::Result<Answer> {
+async fn probe(options: Options) -> rpc_client::Result<Answer> {
     let url = options.endpoints[0].clone();
     let client = Client::connect(options).await?;
     let mut state = client.state(StateRequest::default()).await?;
@@ -161,7 +161,7 @@ impl Survey {
     }
 
     /// Connects to the healthy voters, except one that is about to leave.
-    pub(super) async fn connect(&self, folder: &Folder, leaving: Option<u64>) -> client::Result<Client> {
+    pub(super) async fn connect(&self, folder: &Folder, leaving: Option<u64>) -> rpc_client::Result<Client> {
         let voters = self.voters().filter(|(id, _)| Some(*id) != leaving);
         let urls = voters.map(|(_, answer)| answer.url.clone()).collect();
         Client::connect(options(folder, urls, CHANGE_TIMEOUT)).await

@@ -13,7 +13,7 @@ use crate::setup::folder::{AUTHORITIES, CLIENTS, MEMBERS, SECRETS};
 use crate::setup::installer;
 use crate::setup::replacement::Stage;
 use crate::setup::settings::{CONFIG, Difference};
-use client::pb::authpb::permission::Type;
+use rpc_client::pb::authpb::permission::Type;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use x509::Certificate;

@@ -12,8 +12,8 @@ use crate::setup::folder::{MEMBERS, RECORDS};
 use crate::setup::founding::{PERMIT, Permit};
 use crate::setup::settings::{self, CONFIG};
 use crate::setup::{installer, prepare, replacement};
-use client::Client;
-use client::pb::etcdserverpb::{MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest};
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::{MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest};
 use ctl::Failure;
 use model::Rejection;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(super) enum Outcome {
     /// With what the machine has to say.
     Done(String),
     /// The cluster is not ready, or the result is unknown. The next state decides.
-    Again(client::Error),
+    Again(rpc_client::Error),
 }
 
 impl Session<'_> {
@@ -118,7 +118,7 @@ impl Session<'_> {
     fn call(
         &self,
         leaving: Option<u64>,
-        change: impl AsyncFnOnce(&Client) -> client::Result<()>,
+        change: impl AsyncFnOnce(&Client) -> rpc_client::Result<()>,
     ) -> Result<Outcome> {
         const NOT_YET: [Rejection; 5] = [
             Rejection::UnhealthyCluster,

@@ -5,9 +5,9 @@
 
 use super::state::{Access, User};
 use crate::setup::names::{self, ROOT};
-use client::Client;
-use client::pb::authpb::{Permission, UserAddOptions};
-use client::pb::etcdserverpb::{
+use rpc_client::Client;
+use rpc_client::pb::authpb::{Permission, UserAddOptions};
+use rpc_client::pb::etcdserverpb::{
     AuthEnableRequest, AuthRoleAddRequest, AuthRoleDeleteRequest, AuthRoleGetRequest,
     AuthRoleGrantPermissionRequest, AuthRoleListRequest, AuthRoleRevokePermissionRequest, AuthStatusRequest,
     AuthUserAddRequest, AuthUserDeleteRequest, AuthUserGetRequest, AuthUserGrantRoleRequest,
@@ -21,7 +21,7 @@ pub(super) fn role(user: &str) -> String {
     format!("{ROLE_PREFIX}{user}")
 }
 
-fn unless<T>(result: client::Result<T>, rejection: Rejection) -> client::Result<Option<T>> {
+fn unless<T>(result: rpc_client::Result<T>, rejection: Rejection) -> rpc_client::Result<Option<T>> {
     match result {
         Err(error) if error.is(rejection) => Ok(None),
         result => result.map(Some),
@@ -36,7 +36,7 @@ struct Found {
 }
 
 impl Found {
-    async fn read(client: &Client, name: &str) -> client::Result<Found> {
+    async fn read(client: &Client, name: &str) -> rpc_client::Result<Found> {
         let user = client
             .user_get(AuthUserGetRequest {
                 name: name.to_owned(),
@@ -73,7 +73,7 @@ impl Found {
 pub(super) async fn observe(
     client: &Client,
     wanted: &BTreeMap<String, Vec<Permission>>,
-) -> client::Result<Access> {
+) -> rpc_client::Result<Access> {
     let status = client.auth_status(AuthStatusRequest {}).await?;
     let roles = client.role_list(AuthRoleListRequest {}).await?.roles;
     let created = roles.iter().filter_map(|role| role.strip_prefix(ROLE_PREFIX));
@@ -96,7 +96,7 @@ pub(super) async fn observe(
     })
 }
 
-async fn add_user(client: &Client, name: &str, role: &str) -> client::Result<()> {
+async fn add_user(client: &Client, name: &str, role: &str) -> rpc_client::Result<()> {
     let request = AuthUserAddRequest {
         name: name.to_owned(),
         options: Some(UserAddOptions { no_password: true }),
@@ -110,7 +110,7 @@ async fn add_user(client: &Client, name: &str, role: &str) -> client::Result<()>
     client.user_grant_role(request).await.map(drop)
 }
 
-async fn add_role(client: &Client, name: &str) -> client::Result<()> {
+async fn add_role(client: &Client, name: &str) -> rpc_client::Result<()> {
     let added = client
         .role_add(AuthRoleAddRequest {
             name: name.to_owned(),
@@ -119,14 +119,14 @@ async fn add_role(client: &Client, name: &str) -> client::Result<()> {
     unless(added, Rejection::RoleExists).map(drop)
 }
 
-pub(super) async fn enable(client: &Client) -> client::Result<()> {
+pub(super) async fn enable(client: &Client) -> rpc_client::Result<()> {
     add_role(client, ROOT).await?;
     add_user(client, ROOT, ROOT).await?;
     client.auth_enable(AuthEnableRequest {}).await.map(drop)
 }
 
 /// Gives an application exactly these permissions. It has the new ones before it loses the old ones.
-pub(super) async fn grant(client: &Client, name: &str, wanted: &[Permission]) -> client::Result<()> {
+pub(super) async fn grant(client: &Client, name: &str, wanted: &[Permission]) -> rpc_client::Result<()> {
     let found = Found::read(client, name).await?;
     if found.is_foreign() {
         return Ok(());
@@ -160,7 +160,7 @@ pub(super) async fn grant(client: &Client, name: &str, wanted: &[Permission]) ->
     Ok(())
 }
 
-pub(super) async fn dismiss(client: &Client, name: &str) -> client::Result<()> {
+pub(super) async fn dismiss(client: &Client, name: &str) -> rpc_client::Result<()> {
     if !Found::read(client, name).await?.is_foreign() {
         let deleted = client
             .user_delete(AuthUserDeleteRequest {

@@ -2,8 +2,8 @@
 
 use crate::exit::{Failure, Result};
 use bytes::Bytes;
-use client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use client::pb::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest, request_op::Request};
+use rpc_client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use rpc_client::pb::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest, request_op::Request};
 use futures::future::{FutureExt, LocalBoxFuture};
 use model::{Code, Rejection, sentences};
 use quorate_client::{Client, Error, Registration, RegistrationState, Updates};
@@ -79,7 +79,7 @@ impl Listing {
             let (name, limit) = (self.name(), self.timeout);
             let add = async move {
                 let registration = timeout(limit, client.register(key, value)).await;
-                let registration = registration.or(Err(client::Error::Timeout))?.map_err(failure)?;
+                let registration = registration.or(Err(rpc_client::Error::Timeout))?.map_err(failure)?;
                 tokio::spawn(report(name, registration.updates()));
                 Ok(State::Listed(registration))
             };
@@ -131,7 +131,7 @@ async fn deregister(registration: Registration, limit: Duration) -> State {
 
 /// Restores the error of the request, for which there is advice.
 fn failure(error: Error) -> Failure {
-    let rejected = |code: Code, message: &str| client::Error::Rejected {
+    let rejected = |code: Code, message: &str| rpc_client::Error::Rejected {
         code: (code as i32).into(),
         message: sentences::status_message(message).to_owned(),
     };

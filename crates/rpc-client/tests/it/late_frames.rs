@@ -1,6 +1,6 @@
 //! A server goes on sending until it learns that a call was canceled, which takes long on a slow link.
 
-use client::Options;
+use rpc_client::Options;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tonic::body::Body;
@@ -43,7 +43,7 @@ async fn late_frames_of_ended_calls_do_not_close_the_connection() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = listener.local_addr().unwrap().to_string();
     tokio::spawn(serve(listener));
-    let channel = client::open_channel(&endpoint, &Options::default()).unwrap();
+    let channel = rpc_client::open_channel(&endpoint, &Options::default()).unwrap();
     for call in 0..200 {
         let response = channel.clone().oneshot(http::Request::new(Body::empty())).await;
         assert!(response.is_ok(), "call {call}: {response:?}");

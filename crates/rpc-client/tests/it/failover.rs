@@ -1,8 +1,8 @@
 //! Tests with endpoints that hang or lack a leader, and of the outcome of writes.
 
 use crate::server::{Behavior, FakeServer};
-use client::pb::etcdserverpb::{PutRequest, RangeRequest};
-use client::{Client, Options, Outcome, Session};
+use rpc_client::pb::etcdserverpb::{PutRequest, RangeRequest};
+use rpc_client::{Client, Options, Outcome, Session};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tonic::Code;

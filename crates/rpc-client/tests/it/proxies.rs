@@ -1,8 +1,8 @@
 //! What an HTTP/2 proxy such as nginx sends, and a member doesn't.
 
 use crate::late_frames::{DATA, END_STREAM_AND_HEADERS, HEADERS, SETTINGS, STATUS_200, frame};
-use client::pb::etcdserverpb::{PutRequest, RangeRequest};
-use client::{Client, Options};
+use rpc_client::pb::etcdserverpb::{PutRequest, RangeRequest};
+use rpc_client::{Client, Options};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -64,7 +64,7 @@ async fn a_bad_gateway_is_an_outage() {
     let (result, _socket) = tokio::join!(client.put(PutRequest::default()), proxy);
     let error = result.unwrap_err();
     assert!(error.is_unavailable(), "{error}");
-    assert_eq!(client.last_write(), Some(client::Outcome::Unknown));
+    assert_eq!(client.last_write(), Some(rpc_client::Outcome::Unknown));
 }
 
 /// Fault: a write is dropped unsent by the old connection, and fails with an unknown outcome.

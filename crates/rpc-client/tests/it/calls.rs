@@ -1,8 +1,8 @@
 //! Tests of unary calls: retries, timeouts, tokens.
 
 use crate::server::{Behavior, FakeServer};
-use client::pb::etcdserverpb::{PutRequest, RangeRequest};
-use client::{Client, Error, Options};
+use rpc_client::pb::etcdserverpb::{PutRequest, RangeRequest};
+use rpc_client::{Client, Error, Options};
 use std::time::Duration;
 use tonic::Code;
 

@@ -2,9 +2,9 @@
 
 use crate::server::{Behavior, FakeServer, WatchScript};
 use bytes::Bytes;
-use client::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
-use client::pb::mvccpb;
-use client::{Client, Error, Lapse, Options, Session};
+use rpc_client::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
+use rpc_client::pb::mvccpb;
+use rpc_client::{Client, Error, Lapse, Options, Session};
 use model::Rejection;
 use prost::Message;
 use std::time::Duration;
