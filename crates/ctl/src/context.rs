@@ -315,7 +315,7 @@ async fn discovered(global: &Global) -> Result<Vec<String>> {
     if global.discovery_srv.is_empty() {
         return Ok(Vec::new());
     }
-    let resolver = discovery::Resolver::from_system_config().map_err(Failure::error)?;
+    let resolver = rpc_client::discovery::Resolver::from_system_config().map_err(Failure::error)?;
     let found = resolver
         .client_endpoints(&global.discovery_srv, &global.discovery_srv_name)
         .await

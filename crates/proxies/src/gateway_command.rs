@@ -6,7 +6,7 @@ use config::arguments::start_command;
 use config::command_line;
 use config::flag::Flag;
 use config::value;
-use discovery::{Record, Resolver};
+use rpc_client::discovery::{Record, Resolver};
 use member::notify::ServiceManager;
 use std::collections::HashSet;
 use std::fmt::Display;

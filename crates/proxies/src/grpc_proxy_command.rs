@@ -161,7 +161,7 @@ async fn cluster(values: &Values) -> Result<rpc_client::Options, String> {
     };
     let endpoints = match found.is_empty() {
         true => values.endpoints.clone(),
-        false => found.iter().map(discovery::Record::url).collect(),
+        false => found.iter().map(rpc_client::discovery::Record::url).collect(),
     };
     if endpoints.is_empty() {
         return Err("no endpoints found; set --endpoints".to_owned());

@@ -1,6 +1,6 @@
 //! TCP proxy that forwards each connection to one of the available endpoints (etcd server/proxy/tcpproxy).
 
-use discovery::Record;
+use rpc_client::discovery::Record;
 use rand::RngExt;
 use std::io;
 use std::sync::Arc;

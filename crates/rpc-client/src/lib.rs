@@ -17,6 +17,8 @@ mod retries;
 mod transport;
 mod unary;
 mod watch;
+#[cfg(feature = "discovery")]
+pub mod discovery;
 
 pub use crate::lease::KeepAlive;
 pub use crate::lease::waiter::Lapse;

@@ -6,3 +6,5 @@ mod late_frames;
 mod proxies;
 mod server;
 mod streams;
+#[cfg(feature = "discovery")]
+mod discovery;

@@ -4,7 +4,7 @@ use super::{InitialMembers, RegistryOptions};
 use anyhow::{Context, bail};
 use rpc_client::{Client, Tls};
 use config::Config;
-use discovery::{DiscoveryClient, Resolver};
+use rpc_client::discovery::{DiscoveryClient, Resolver};
 use membership::{Cluster, InitialCluster};
 use tracing::{info, warn};
 
@@ -62,7 +62,7 @@ pub(super) async fn from_registry(
     options: &RegistryOptions,
 ) -> anyhow::Result<InitialMembers> {
     let (id, member) = registration(config, &advertised, &options.token)?;
-    let mut backoff = discovery::BACKOFF;
+    let mut backoff = rpc_client::discovery::BACKOFF;
     let client = loop {
         match connect(options).await {
             Ok(client) => break client,
@@ -95,7 +95,7 @@ pub(super) async fn from_url(
         config,
         advertised,
         url.to_owned(),
-        discovery::join_by_url(url, &id, &member).await,
+        rpc_client::discovery::join_by_url(url, &id, &member).await,
     )
 }
 
@@ -104,15 +104,15 @@ fn joined(
     config: &Config,
     advertised: Vec<String>,
     token: String,
-    found: Result<String, discovery::Error>,
+    found: Result<String, rpc_client::discovery::Error>,
 ) -> anyhow::Result<InitialMembers> {
     let found = match found {
         // A replacement only needs the addresses of the running cluster.
-        Err(discovery::Error::Full(members)) if config.replacement.is_some() => Ok(members),
+        Err(rpc_client::discovery::Error::Full(members)) if config.replacement.is_some() => Ok(members),
         found => found,
     };
     let cluster = found.inspect_err(|error| {
-        if matches!(error, discovery::Error::Full(_) | discovery::Error::DuplicateId) {
+        if matches!(error, rpc_client::discovery::Error::Full(_) | rpc_client::discovery::Error::DuplicateId) {
             warn!("do not reuse discovery token; generate a new one to bootstrap a cluster");
         }
     })?;

@@ -23,7 +23,7 @@ pub(crate) fn run(data: &[u8]) -> bool {
     match kind % 3 {
         0 => RUNTIME.block_on(peer::members_of(&connector, url)).is_ok(),
         1 => RUNTIME.block_on(peer::version_of(&connector, url)).is_ok(),
-        _ => discovery::parse_members(response).is_ok(),
+        _ => rpc_client::discovery::parse_members(response).is_ok(),
     }
 }
 

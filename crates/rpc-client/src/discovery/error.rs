@@ -53,7 +53,7 @@ pub enum Error {
     Rejected(String),
     /// A request to the discovery cluster failed.
     #[error(transparent)]
-    Client(#[from] rpc_client::Error),
+    Client(#[from] crate::Error),
 }
 
 /// Result of discovery.

@@ -1,6 +1,6 @@
 //! Tests of SRV records from a fake DNS server.
 
-use discovery::Resolver;
+use rpc_client::discovery::Resolver;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;

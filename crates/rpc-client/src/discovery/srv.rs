@@ -1,6 +1,6 @@
 //! Discovery with DNS SRV records.
 
-use crate::{Error, Result};
+use crate::discovery::{Error, Result};
 use hickory_resolver::TokioResolver;
 use hickory_resolver::proto::rr::RData;
 use std::collections::HashMap;

@@ -1,6 +1,6 @@
 //! HTTP requests to a discovery service.
 
-use crate::{Error, Result};
+use crate::discovery::{Error, Result};
 use bytes::Bytes;
 use http::{Method, Request, StatusCode, header};
 use std::time::Duration;
@@ -47,8 +47,8 @@ async fn request_once(
         .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
         .body(Bytes::from(form.unwrap_or_default()))
         .map_err(|error| failure(&error))?;
-    let (endpoint, options) = (format!("{}://{host}", url.scheme()), rpc_client::Options::default());
-    let response = rpc_client::http_request(&endpoint, &options, request, RESPONSE_BYTES_MAX).await;
+    let (endpoint, options) = (format!("{}://{host}", url.scheme()), crate::Options::default());
+    let response = crate::http_request(&endpoint, &options, request, RESPONSE_BYTES_MAX).await;
     let (head, body) = response.map_err(|error| failure(&error))?.into_parts();
     let next = head.headers.get(header::LOCATION);
     let next = next.and_then(|location| location.to_str().ok());

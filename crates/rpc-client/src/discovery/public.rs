@@ -6,8 +6,8 @@
 //! PUT URL/ID  value=name=url,…            registers a member unless the ID exists
 //! ```
 
-use crate::registry::{initial_cluster, retry};
-use crate::{Error, Result, http1};
+use crate::discovery::registry::{initial_cluster, retry};
+use crate::discovery::{Error, Result, http1};
 use http::{Method, StatusCode};
 use serde::Deserialize;
 use std::time::Duration;

@@ -6,9 +6,9 @@
 //! /_etcd/registry/TOKEN/members/ID        name=url,name=url of a registered member; the first SIZE form the cluster
 //! ```
 
-use crate::{Error, Result};
+use crate::discovery::{Error, Result};
 use bytes::Bytes;
-use rpc_client::{Client, kv};
+use crate::{Client, kv};
 use model::pb::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest};
 use std::future::Future;
 use std::time::Duration;
@@ -217,7 +217,7 @@ mod tests {
             async move {
                 match attempt {
                     1 => Err(Error::Service("asleep".into())),
-                    2 => Err(Error::Client(rpc_client::Error::Timeout)),
+                    2 => Err(Error::Client(crate::Error::Timeout)),
                     _ => Err::<(), _>(Error::SizeNotFound),
                 }
             }
