@@ -3,7 +3,7 @@
 use crate::database::BboltReader;
 use crate::schema::ConfState;
 use crate::{Error, Restored, Result};
-use apply::ConsistentIndex;
+use state_machine::ConsistentIndex;
 use bytes::Bytes;
 use membership::rows::Kind;
 use model::{LogIndex, MemberId, Term};

@@ -3,7 +3,7 @@
 use crate::database::BboltReader;
 use crate::history::parse_version_key;
 use crate::{Error, Result};
-use apply::Alarms;
+use state_machine::Alarms;
 use bytes::Bytes;
 use lease::rows::{attachment_key, decode_lease_key};
 use model::pb::etcdserverpb::AlarmMember;

@@ -3,7 +3,7 @@
 use crate::pages::{FileLayout, PageWriter};
 use crate::tree::BTreeWriter;
 use crate::{Error, Result};
-use apply::Alarms;
+use state_machine::Alarms;
 use bytes::Bytes;
 use membership::rows::Kind;
 use model::{EventKind, LogIndex, Revision, RevisionKey, Term};

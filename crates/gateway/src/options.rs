@@ -196,7 +196,7 @@ impl Default for Options {
             client_memory_max: 1 << 30,
             connections_max: Semaphore::MAX_PERMITS,
             reserved_connections: 0,
-            txn_ops_max: apply::validate::TXN_OPS_MAX,
+            txn_ops_max: state_machine::validate::TXN_OPS_MAX,
             concurrent_streams_max: u32::MAX,
             keepalive_interval: Some(Duration::from_secs(2 * 3600)),
             keepalive_timeout: Duration::from_secs(20),

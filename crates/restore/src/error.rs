@@ -114,8 +114,8 @@ impl From<archive::Error> for Error {
     }
 }
 
-impl From<apply::Error> for Error {
-    fn from(error: apply::Error) -> Error {
+impl From<state_machine::Error> for Error {
+    fn from(error: state_machine::Error) -> Error {
         match std::error::Error::source(&error) {
             Some(source) => Error::Local(format!("{error}: {source}")),
             None => Error::store(&error),

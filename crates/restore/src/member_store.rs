@@ -17,7 +17,7 @@ use storage::{Backend, Batch, ColumnFamily};
 /// Prefixes of the rows of `meta` that outlive their cluster.
 const KEPT_META: [&[u8]; 4] = [
     mvcc::META_PREFIX,
-    apply::Alarms::PREFIX,
+    state_machine::Alarms::PREFIX,
     membership::rows::VERSION,
     membership::rows::DOWNGRADE,
 ];

@@ -3,7 +3,7 @@
 use crate::continuity::{Head, link_after};
 use crate::member_store::{move_store, replace_cluster};
 use crate::{Context, Error, Event, MemberStoreBug, RestoreBug, Result, UsersBug};
-use apply::{Client, StateMachine};
+use state_machine::{Client, StateMachine};
 use archive::{Entry, KvHash, Object, Point, SnapshotName, Target, Timeline};
 use backup::{BboltReader, Restored, Steps};
 use model::{ClusterId, LogIndex, MemberId, Term};
@@ -87,7 +87,7 @@ impl Replay {
         drop(database);
         std::fs::remove_file(&path).map_err(local)?;
         let tokens = auth::Tokens::open("", Duration::ZERO).map_err(|error| Error::store(&error))?;
-        let options = apply::Options {
+        let options = state_machine::Options {
             cluster: ClusterId(timeline.cluster),
             quota_bytes: None,
             mvcc: mvcc::Options::default(),
@@ -186,7 +186,7 @@ impl Replay {
                 return Ok(true);
             }
             let (index, term) = (LogIndex(entry.index), Term(entry.term));
-            let command = entry.command.clone().map(|data| apply::decode_entry(index, data));
+            let command = entry.command.clone().map(|data| state_machine::decode_entry(index, data));
             match command.transpose().map(Option::flatten) {
                 Ok(Some(command)) => drop(self.machine.apply(index, term, &command, Client::None)?),
                 Ok(None) => self.machine.skip(index, term)?,

@@ -114,7 +114,7 @@ mod tests {
             assert_eq!(after_start(engine(kind)), Some(cause));
             assert_eq!(after_start(io::Error::other(engine(kind))), Some(cause));
             assert_eq!(after_start(backup::Error::Storage(engine(kind))), Some(cause));
-            let applied = apply::Error::Keys(engine(kind).into());
+            let applied = state_machine::Error::Keys(engine(kind).into());
             assert_eq!(
                 after_start(raft_engine::Fault::Machine(applied.into())),
                 Some(cause)
@@ -126,7 +126,7 @@ mod tests {
             source: io::ErrorKind::StorageFull.into(),
         };
         assert_eq!(after_start(full), Some(Cause::DiskFull));
-        assert_eq!(after_start(apply::Error::Meta("row")), Some(Cause::Damage));
+        assert_eq!(after_start(state_machine::Error::Meta("row")), Some(Cause::Damage));
         assert_eq!(
             after_start(raft_engine::Error::Contradiction(String::new())),
             Some(Cause::Mismatch)

@@ -106,7 +106,7 @@ fn of_log(error: &(dyn Error + 'static)) -> Option<Cause> {
 }
 
 fn of_store(error: &(dyn Error + 'static)) -> Option<Cause> {
-    use apply::Error::{Auth, Leases, Members, Meta};
+    use state_machine::Error::{Auth, Leases, Members, Meta};
     // A transparent variant hides its error from the chain of sources.
     match (error.downcast_ref(), error.downcast_ref(), error.downcast_ref()) {
         (Some(mvcc::Error::Storage(error)), ..) | (_, Some(backup::Error::Storage(error)), _) => {

@@ -1,7 +1,7 @@
 //! All rows except keys: a state created by commands, as the crates that own the rows store it.
 
 use crate::database::{Database, back_up_with};
-use apply::{Options, StateMachine};
+use state_machine::{Options, StateMachine};
 use auth::Tokens;
 use bytes::Bytes;
 use membership::{Change, Member};
@@ -39,7 +39,7 @@ impl Fixture {
         let command = Command::new(0, request);
         let outcome = self
             .machine
-            .apply(self.next(), Term(1), &command, apply::Client::Waits(None))
+            .apply(self.next(), Term(1), &command, state_machine::Client::Waits(None))
             .unwrap();
         outcome.result.unwrap();
         self.machine.commit().unwrap();

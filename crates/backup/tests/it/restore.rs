@@ -1,7 +1,7 @@
 //! Databases read with the crate's own reader: restored, hashed, corrupted.
 
 use crate::database::back_up_with;
-use apply::{ConsistentIndex, Options, StateMachine};
+use state_machine::{ConsistentIndex, Options, StateMachine};
 use auth::Tokens;
 use backup::{BboltReader, Error};
 use model::pb::etcdserverpb as pb;
@@ -39,7 +39,7 @@ impl Source {
             next,
             Term(1),
             &Command::new(0, request),
-            apply::Client::Waits(None),
+            state_machine::Client::Waits(None),
         );
         outcome.unwrap().result.unwrap();
         self.machine.commit().unwrap();

@@ -30,7 +30,7 @@ use crate::transport::http2::direct_calls::{DirectCalls, Dispatch, Responses};
 use crate::transport::http2::request::unary_method;
 use admission::memory::CallCharge;
 use api::methods::Rpc;
-use apply::validate;
+use state_machine::validate;
 use audit::{AuditedCall, KvRequest};
 use http2::{Head, Known, StreamId, UnaryRequest};
 use model::pb::etcdserverpb as pb;

@@ -11,7 +11,7 @@ use admission::client_identity::ClientIdentity;
 use admission::memory::ConnectionMemory;
 use api::etcdserverpb::kv_server;
 use api::outcome::Outcome;
-use apply::{txn, validate};
+use state_machine::{txn, validate};
 use attribution::Usage;
 use futures::StreamExt;
 use model::Rejection;

@@ -26,7 +26,7 @@ impl lock_server::Lock for Lock {
             key,
             ..Default::default()
         };
-        apply::validate::delete_range(&delete).map_err(|error| as_client(crate::rejected(error)))?;
+        state_machine::validate::delete_range(&delete).map_err(|error| as_client(crate::rejected(error)))?;
         let response = queue.leave(delete.key).await.map_err(as_client)?;
         Ok(Response::new(UnlockResponse {
             header: response.header,

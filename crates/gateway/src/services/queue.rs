@@ -190,7 +190,7 @@ impl WaitQueue {
     }
 
     pub async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
-        apply::validate::txn(&request, self.shared.options.txn_ops_max).map_err(rejected)?;
+        state_machine::validate::txn(&request, self.shared.options.txn_ops_max).map_err(rejected)?;
         let (node, request) = (&self.shared.node, &request);
         let meter = self.memory.as_ref().map(ConnectionMemory::meter);
         let mut response = self

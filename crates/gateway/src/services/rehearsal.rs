@@ -1,7 +1,7 @@
 //! Tells previews and dry runs whether a transaction would be accepted. The crate `restore-prefix` describes their question.
 
 use crate::shared::Shared;
-use apply::validate;
+use state_machine::validate;
 use model::pb::etcdserverpb::TxnRequest;
 use node::Caller;
 

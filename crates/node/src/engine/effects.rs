@@ -9,7 +9,7 @@ use crate::requests::pending::PendingRequest;
 use crate::requests::waiter::RequestResult;
 use crate::state::inner::Parts;
 use crate::state::shared::Shared;
-use apply::{ApplyResult, ApplyStats};
+use state_machine::{ApplyResult, ApplyStats};
 use membership::Cluster;
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, MemberId, Rejection, Request};

@@ -9,7 +9,7 @@ use crate::state::inner::Parts;
 use crate::state::shared::Shared;
 use crate::store::data_dir::DataDir;
 use crate::{AppliedEntry, StopBug};
-use apply::Client;
+use state_machine::Client;
 use bytes::Bytes;
 use membership::{Change, ChangeKind, Raise, SiteChange};
 use model::{Command, LogIndex, MemberId, Rejection, Request, Response, Term};
@@ -30,14 +30,14 @@ const DECODED_ENTRIES_MAX: usize = 16;
 const DECODED_BYTES_MAX: usize = 256 << 10;
 
 /// The command of an entry, if it has one. An error is reported when the entry is applied.
-type DecodedEntry = Result<Option<Command>, apply::Error>;
+type DecodedEntry = Result<Option<Command>, state_machine::Error>;
 
 /// Replicated state of this member. Owned by the engine's apply thread.
 pub(crate) struct NodeStateMachine {
     node: Arc<Shared>,
     logins: Arc<LoginState>,
     integrity: Arc<Integrity>,
-    machine: apply::StateMachine,
+    machine: state_machine::StateMachine,
     data_dir: DataDir,
     /// Index and term of the last entry that the log had at the start.
     recovered: (u64, u64),
@@ -56,7 +56,7 @@ impl NodeStateMachine {
     pub fn new(
         node: Arc<Shared>,
         parts: &Parts,
-        machine: apply::StateMachine,
+        machine: state_machine::StateMachine,
         data_dir: DataDir,
         recovered: (u64, u64),
     ) -> NodeStateMachine {
@@ -88,7 +88,7 @@ impl NodeStateMachine {
             decoded.push_back(match entry {
                 CommittedEntry::Command { index, data, .. } => {
                     bytes += data.len();
-                    apply::decode_entry(LogIndex(*index), data.clone())
+                    state_machine::decode_entry(LogIndex(*index), data.clone())
                 }
                 CommittedEntry::Empty { .. } | CommittedEntry::ConfChange { .. } => Ok(None),
             });
@@ -106,7 +106,7 @@ impl NodeStateMachine {
         term: u64,
         command: Option<Command>,
         bytes: u64,
-    ) -> Result<(), apply::Error> {
+    ) -> Result<(), state_machine::Error> {
         let (index, term) = (LogIndex(index), Term(term));
         let Some(mut command) = command else {
             return self.machine.skip(index, term);
@@ -161,7 +161,7 @@ impl NodeStateMachine {
         }
         applied.over_quota = applied.over_quota
             && !is_replayed
-            && self.node.lacks_room(apply::quota::cost(&command.request))
+            && self.node.lacks_room(state_machine::quota::cost(&command.request))
             && self.node.enforces_quota();
         if matches!(applied.result, Err(Rejection::NoSpace)) {
             // The API server may use a replica, which cannot compact for it.
@@ -194,7 +194,7 @@ impl NodeStateMachine {
         term: u64,
         change: raft_engine::ConfChange,
         configuration: Option<Configuration>,
-    ) -> Result<ConfChangeResult, apply::Error> {
+    ) -> Result<ConfChangeResult, state_machine::Error> {
         let result = self.try_change(LogIndex(index), Term(term), &change, configuration)?;
         if let Some(caller) = self.node.requests.take(change.id) {
             self.effects
@@ -213,7 +213,7 @@ impl NodeStateMachine {
         term: Term,
         change: &raft_engine::ConfChange,
         configuration: Option<Configuration>,
-    ) -> Result<Result<(), Rejection>, apply::Error> {
+    ) -> Result<Result<(), Rejection>, state_machine::Error> {
         let Some(configuration) = configuration else {
             self.machine.skip(index, term)?;
             return Ok(Err(Rejection::UnhealthyCluster));
@@ -301,9 +301,9 @@ impl NodeStateMachine {
         term: Term,
         change: SiteChange,
         configuration: Bytes,
-    ) -> Result<Result<(), Rejection>, apply::Error> {
+    ) -> Result<Result<(), Rejection>, state_machine::Error> {
         let apply =
-            |machine: &mut apply::StateMachine| machine.change_site(index, term, change, configuration);
+            |machine: &mut state_machine::StateMachine| machine.change_site(index, term, change, configuration);
         let result = match change {
             SiteChange::RaiseRevision(..) => self.skip_revisions(apply)?,
             SiteChange::Demote(_) => apply(&mut self.machine)?,
@@ -321,8 +321,8 @@ impl NodeStateMachine {
     /// Applies an entry that raises the revision, in a batch of its own.
     fn skip_revisions<T>(
         &mut self,
-        apply: impl FnOnce(&mut apply::StateMachine) -> Result<T, apply::Error>,
-    ) -> Result<T, apply::Error> {
+        apply: impl FnOnce(&mut state_machine::StateMachine) -> Result<T, state_machine::Error>,
+    ) -> Result<T, state_machine::Error> {
         self.commit_and_publish()?;
         let from = self.machine.revision().0;
         let result = apply(&mut self.machine)?;
@@ -348,7 +348,7 @@ impl NodeStateMachine {
     }
 
     /// Commits the batch to the store and returns its effects.
-    fn commit(&mut self) -> Result<Effects, apply::Error> {
+    fn commit(&mut self) -> Result<Effects, state_machine::Error> {
         let changes = self.machine.commit()?;
         Ok(Effects {
             changes,
@@ -359,7 +359,7 @@ impl NodeStateMachine {
         })
     }
 
-    fn commit_and_publish(&mut self) -> Result<(), apply::Error> {
+    fn commit_and_publish(&mut self) -> Result<(), state_machine::Error> {
         let effects = self.commit()?;
         if let Some(traces) = &self.node.entry_traces
             && !self.traced.is_empty()
@@ -372,12 +372,12 @@ impl NodeStateMachine {
 
     /// Leaves entries to the next start, which finds them in the log or gets them from the leader.
     #[seeded_bug(StopBug::BacklogSkipped, self.machine.skip(LogIndex(entries[0].index()), Term(entries[0].term()))?)]
-    fn leave(&mut self, entries: Vec<CommittedEntry>) -> Result<(), apply::Error> {
+    fn leave(&mut self, entries: Vec<CommittedEntry>) -> Result<(), state_machine::Error> {
         self.deferred = entries;
         Ok(())
     }
 
-    fn apply_group(&mut self, group: Vec<CommittedEntry>) -> Result<ConfChangeResult, apply::Error> {
+    fn apply_group(&mut self, group: Vec<CommittedEntry>) -> Result<ConfChangeResult, state_machine::Error> {
         self.machine.set_quota(self.node.quota.bytes());
         if group.len() >= PREFETCH_ENTRIES_MIN {
             let commands = group.iter().filter_map(|entry| match entry {
@@ -510,7 +510,7 @@ impl StateMachine for NodeStateMachine {
         // Same text as in etcd, here and in the engine, so that operators find it.
         tracing::info!(index = snapshot.index, "applySnapshot: opened snapshot backend");
         support::failpoint::point!("applyAfterOpenSnapshot");
-        let found = apply::ConsistentIndex::load(backend.snapshot()?.as_ref())?;
+        let found = state_machine::ConsistentIndex::load(backend.snapshot()?.as_ref())?;
         if (found.index.0, found.term.0) != (snapshot.index, snapshot.term) {
             return Err(format!(
                 "snapshot of index {} and term {} contains a state of index {} and term {}",

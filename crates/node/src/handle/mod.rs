@@ -12,7 +12,7 @@ use crate::lifecycle::Stop;
 use crate::state::inner::NodeInner;
 use crate::{Caller, Error, Keys, Leases, Logins, Maintenance, Members, Result};
 use ::watch::Hub;
-use apply::Alarms;
+use state_machine::Alarms;
 use auth::{AuthSnapshot, Tokens};
 use telemetry::traces::TracedRequest;
 use lease::Lessor;
@@ -33,7 +33,7 @@ use tokio::sync::watch;
 /// [`maintenance`](Handle::maintenance).
 ///
 /// Responses are complete except for their headers, of which only `revision` is set if the request has one;
-/// [`Handle::header`] returns the rest. Requests must have passed [`apply::validate`].
+/// [`Handle::header`] returns the rest. Requests must have passed [`state_machine::validate`].
 ///
 /// Permissions are checked here: those of commands when they are applied, those of reads and local services by the
 /// method that serves them. The gateway only identifies the caller. Requests that a learner does not serve are rejected

@@ -2,7 +2,7 @@
 
 use super::Handle;
 use crate::{Caller, RequestStats, Result};
-use apply::{txn, txn_cost};
+use state_machine::{txn, txn_cost};
 use auth::Principal;
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
@@ -67,7 +67,7 @@ impl Handle {
         Ok(Some(EncodedRequest { command, entry }))
     }
 
-    /// Runs the checks of [`Handle::propose`]. The request must have passed [`apply::validate`].
+    /// Runs the checks of [`Handle::propose`]. The request must have passed [`state_machine::validate`].
     pub fn check_request(&self, request: EncodedRequest) -> Result<Proposal> {
         let command = &request.command;
         let principal = Principal {

@@ -6,7 +6,7 @@ use crate::error::unexpected;
 use crate::jobs::job::SOON;
 use crate::state::core::Core;
 use crate::{Caller, Error, ReadPermit, RequestStats, Result};
-use apply::{LeaseKeys, txn};
+use state_machine::{LeaseKeys, txn};
 use auth::{AuthSnapshot, Principal};
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;

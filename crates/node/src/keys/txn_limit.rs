@@ -6,7 +6,7 @@
 
 use super::Keys;
 use crate::{Caller, Error, Result};
-use apply::{LeaseKeys, txn, txn_cost};
+use state_machine::{LeaseKeys, txn, txn_cost};
 use model::pb::etcdserverpb as pb;
 
 impl Keys<'_> {

@@ -48,7 +48,7 @@ pub(crate) async fn run(node: Core, state: Arc<LeaseState>) {
 #[seeded_bug(LongLeaseBug::NoCheckpoints, return None)]
 async fn propose(node: &Core) -> Option<usize> {
     let is_supported =
-        apply::stores_checkpoints(&node.state.cluster()) && !node.resources.peers.has_etcd_members();
+        state_machine::stores_checkpoints(&node.state.cluster()) && !node.resources.peers.has_etcd_members();
     let term = node.leadership.leading_term().filter(|_| is_supported)?;
     let applied = node.applied_index.get().0;
     let checkpoint = {

@@ -5,7 +5,7 @@ use super::Leases;
 use super::renewal_batches::{Pace, RenewalBatches};
 use crate::error::unexpected;
 use crate::{BoxFuture, Caller, LongLeaseBug, OverlapBug, Result};
-use apply::LeaseKeys;
+use state_machine::LeaseKeys;
 use lease::{Lessor, Renewal, raise_ttl, ttl_min};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LeaseId, Rejection, Request, Response};

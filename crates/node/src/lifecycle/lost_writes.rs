@@ -252,7 +252,7 @@ fn note_of_fork(own: &Member) -> ConfChange {
 /// Lets members begin with a snapshot where the log has a raise or a site change, which would stop etcd and version 0.6.
 pub(crate) async fn hide_entries(node: Arc<NodeInner>) {
     let hide = || {
-        let for_raise = apply::hidden_index(node.state.store.view().snapshot().as_ref());
+        let for_raise = state_machine::hidden_index(node.state.store.view().snapshot().as_ref());
         let for_sites = u64::from(node.state.cluster().has_site_changes());
         // A store that cannot be read is reported by whatever needs it next.
         node.engine

@@ -16,7 +16,7 @@ use crate::store::ActiveStore;
 use crate::store::data_dir::DataDir;
 use crate::store::held_writes::HeldWrites;
 use crate::{AppliedEntry, Bootstrap, Handle, Options, Resources, Result, jobs, tasks};
-use apply::StateMachine;
+use state_machine::StateMachine;
 use membership::{Change, Member};
 use model::{ClusterId, LogIndex, MemberEvent, MemberId, Term};
 use mvcc::Read;
@@ -352,8 +352,8 @@ fn addition(member: &model::pb::etcdserverpb::Member) -> Change {
     })
 }
 
-fn machine_options(options: &Options, resources: &Resources, cluster: ClusterId) -> apply::Options {
-    apply::Options {
+fn machine_options(options: &Options, resources: &Resources, cluster: ClusterId) -> state_machine::Options {
+    state_machine::Options {
         cluster,
         quota_bytes: options.quota_bytes,
         mvcc: options.mvcc,

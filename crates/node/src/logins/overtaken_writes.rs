@@ -9,7 +9,7 @@ use super::LoginState;
 use crate::error::to_rejection;
 use crate::state::core::Core;
 use crate::state::shared::Shared;
-use apply::LeaseKeys;
+use state_machine::LeaseKeys;
 use auth::Principal;
 use bytes::Bytes;
 use model::{Command, Rejection};

@@ -40,7 +40,7 @@ pub(crate) fn load(node: &Shared, state: &LoginState, applied: LogIndex, log: &[
             let index = LogIndex(entry.index);
             let command = entry
                 .is_normal()
-                .then(|| apply::decode_entry(index, entry.data.clone()));
+                .then(|| state_machine::decode_entry(index, entry.data.clone()));
             (index, command.and_then(|decoded| Some(decoded.ok()??.request)))
         })
     };

@@ -186,9 +186,9 @@ impl Maintenance<'_> {
 
     fn snapshot_unchecked(self) -> Result<SnapshotSource> {
         let view = self.node.state.store.view();
-        let applied = apply::ConsistentIndex::load(view.snapshot().as_ref());
+        let applied = state_machine::ConsistentIndex::load(view.snapshot().as_ref());
         let applied = applied.map_err(|error| Error::Fault(error.to_string()))?;
-        let cluster = apply::load_cluster(view.snapshot().as_ref(), self.node.cluster);
+        let cluster = state_machine::load_cluster(view.snapshot().as_ref(), self.node.cluster);
         let cluster = cluster.map_err(|error| Error::Fault(error.to_string()))?;
         Ok(SnapshotSource {
             revision: view.revision(),

@@ -6,7 +6,7 @@ pub(crate) mod table;
 mod unused;
 
 use crate::Options;
-use apply::ApplyStats;
+use state_machine::ApplyStats;
 use events::EventMetrics;
 use model::{MemberId, Rejection, Request, Response};
 use prometheus::{Histogram, HistogramVec};

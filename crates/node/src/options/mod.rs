@@ -44,7 +44,7 @@ pub struct Options {
     pub slow_apply: Duration,
     /// Maximum size of an encoded request in bytes; larger ones are rejected.
     pub request_bytes_max: usize,
-    /// Maximum number of keys that a transaction may visit; see [`apply::txn_cost`].
+    /// Maximum number of keys that a transaction may visit; see [`state_machine::txn_cost`].
     pub txn_keys_max: u64,
     /// Logical size of the store in bytes above which writes are rejected; `None` for no quota.
     pub quota_bytes: Option<u64>,
@@ -107,7 +107,7 @@ impl Default for Options {
             flush_age: Duration::from_secs(600),
             slow_apply: Duration::from_millis(100),
             request_bytes_max: 1536 * 1024,
-            txn_keys_max: apply::txn_cost::TXN_KEYS_MAX,
+            txn_keys_max: state_machine::txn_cost::TXN_KEYS_MAX,
             quota_bytes: Some(2 << 30),
             is_quota_inherited: false,
             compact_when_full: false,

@@ -38,7 +38,7 @@ impl Core {
         let auth = self.state.auth();
         // With another revision, the outcome depends on entries that this member or the client has not seen.
         if auth.is_enabled() && auth.revision() == principal.revision {
-            auth.authorize(principal, request, &apply::LeaseKeys(&self.state.lessor))?;
+            auth.authorize(principal, request, &state_machine::LeaseKeys(&self.state.lessor))?;
         }
         // The client may have its revision from a member that is ahead of this one.
         let unapplied = self

@@ -5,7 +5,7 @@ use super::waiter::{ReadIndexResult, Waiter};
 use crate::error::to_rejection;
 use crate::state::core::Core;
 use crate::{Caller, Error, Patience, Quota, RequestStats, Result, SiteBug};
-use apply::quota;
+use state_machine::quota;
 use auth::Principal;
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
@@ -60,7 +60,7 @@ impl Core {
         };
         let (request, auth, alarms) = (&command.request, self.state.auth(), self.state.alarms());
         let principal = caller.principal_in(&auth);
-        auth.authorize(principal, request, &apply::LeaseKeys(&self.state.lessor))?;
+        auth.authorize(principal, request, &state_machine::LeaseKeys(&self.state.lessor))?;
         self.check_keys(request)?;
         self.check_entry(&command.encode())?;
         if alarms.corrupt() {
@@ -132,7 +132,7 @@ impl Core {
             return Ok(());
         }
         // The alarm stops all writes, so only a write that would have happened may raise it.
-        let leases = apply::LeaseKeys(&self.state.lessor);
+        let leases = state_machine::LeaseKeys(&self.state.lessor);
         if self.state.auth().authorize(principal, request, &leases).is_ok() {
             self.request_no_space_alarm();
         }

@@ -20,7 +20,7 @@ use crate::space::recovery::Compactor;
 use crate::space::store_quota::StoreQuota;
 use crate::store::ActiveStore;
 use crate::{Caller, Options, Resources, Result};
-use apply::AppliedState;
+use state_machine::AppliedState;
 use attribution::{Ledger, Limits};
 use model::pb::etcdserverpb::AlarmType;
 use model::{ClusterId, MemberId, Rejection};

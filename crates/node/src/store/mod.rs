@@ -80,9 +80,9 @@ impl ActiveStore {
 
     /// Notices if the engine has flushed by itself, for example because its memory was full. Returns whether more is
     /// durable than before.
-    pub fn update_durable(&self) -> Result<bool, apply::Error> {
+    pub fn update_durable(&self) -> Result<bool, state_machine::Error> {
         let backend = self.backend();
-        let index = apply::ConsistentIndex::load_durable(&*backend)?;
+        let index = state_machine::ConsistentIndex::load_durable(&*backend)?;
         // An installed snapshot may have replaced the store; its index is higher and stays.
         if index.0 <= self.durable_index() || !Arc::ptr_eq(&backend, &self.backend()) {
             return Ok(false);

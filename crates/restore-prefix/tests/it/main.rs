@@ -5,7 +5,7 @@ mod plans;
 mod restricted;
 mod undo;
 
-use apply::{Client, StateMachine};
+use state_machine::{Client, StateMachine};
 use bytes::Bytes;
 use model::pb::etcdserverpb::{
     DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest, RangeResponse,
@@ -40,7 +40,7 @@ struct Member {
 }
 
 fn open(backend: &Arc<MemoryBackend>) -> StateMachine {
-    let options = apply::Options {
+    let options = state_machine::Options {
         cluster: ClusterId(1),
         quota_bytes: None,
         mvcc: mvcc::Options::default(),

@@ -39,7 +39,7 @@ impl Restricted {
 
     /// Runs the checks of a write, which is appended to the log halfway through them.
     fn admit(&mut self, request: &TxnRequest) -> Result<(), Rejection> {
-        let cost = apply::quota::txn(request);
+        let cost = state_machine::quota::txn(request);
         if cost > 0 && cost >= self.free_bytes {
             self.has_alarm = true;
             return Err(Rejection::NoSpace);
@@ -74,16 +74,16 @@ impl Cluster for Restricted {
         if request.encoded_len() > REQUEST_BYTES_MAX + (512 << 10) {
             return Err(CallError::Rejected(Rejection::RequestTooLarge));
         }
-        apply::validate::txn(&request, 5).map_err(CallError::Rejected)?;
+        state_machine::validate::txn(&request, 5).map_err(CallError::Rejected)?;
         if let Some(rehearsed) = restore_prefix::rehearsed(&request).filter(|_| !self.is_etcd) {
             let before = (self.has_alarm, self.log.clone());
             let result = self.admit(&rehearsed);
             (self.has_alarm, self.log) = before;
             return result.map(|()| Some(0)).map_err(CallError::Rejected);
         }
-        if !apply::txn::is_read_only(&request) {
+        if !state_machine::txn::is_read_only(&request) {
             self.admit(&request).map_err(CallError::Rejected)?;
-            self.free_bytes -= apply::quota::txn(&request);
+            self.free_bytes -= state_machine::quota::txn(&request);
         }
         self.member.txn(request)
     }

@@ -4,7 +4,7 @@
 
 use crate::plans::ensure;
 use crate::{Keys, Member, open};
-use apply::changes::{ChangeBug, Operation};
+use state_machine::changes::{ChangeBug, Operation};
 use bytes::Bytes;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::pb::etcdserverpb::{
@@ -235,7 +235,7 @@ impl Cluster for World {
     }
 
     fn txn(&mut self, request: TxnRequest) -> Result<Option<i64>, CallError> {
-        apply::validate::txn(&request, self.operations_max).map_err(CallError::Rejected)?;
+        state_machine::validate::txn(&request, self.operations_max).map_err(CallError::Rejected)?;
         while self.is_busy && self.member.random.one_in(2) {
             self.disturb();
         }
@@ -269,7 +269,7 @@ impl History for World {
             return Ok(None);
         }
         let described =
-            apply::changes::describe(&self.view(), revision, std::slice::from_ref(&self.readable));
+            state_machine::changes::describe(&self.view(), revision, std::slice::from_ref(&self.readable));
         described.map(Some).map_err(rejected)
     }
 
@@ -500,7 +500,7 @@ fn the_rows_after_a_change_are_not_read() {
     batch.put(ColumnFamily::Meta, later, "truncated");
     world.member.backend.write(batch).unwrap();
     world.restart();
-    let found = apply::changes::describe(&world.view(), first, &[KeyRange::all()]).unwrap();
+    let found = state_machine::changes::describe(&world.view(), first, &[KeyRange::all()]).unwrap();
     assert!(last > first && revisions.iter().eq(found.revisions));
 }
 

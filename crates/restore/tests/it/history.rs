@@ -1,6 +1,6 @@
 //! Random histories, written as objects of a backup.
 
-use apply::{Client, StateMachine};
+use state_machine::{Client, StateMachine};
 use archive::{Destination, Object, Opener, Reader, Sealer, SegmentName, SnapshotName, Timeline};
 use bytes::Bytes;
 use model::pb::etcdserverpb::PutRequest;
@@ -80,7 +80,7 @@ impl History {
         revision: i64,
         request: Generator,
     ) -> History {
-        let options = apply::Options {
+        let options = state_machine::Options {
             cluster: ClusterId(timeline.cluster),
             quota_bytes: None,
             mvcc: mvcc::Options::default(),

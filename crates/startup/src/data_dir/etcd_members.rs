@@ -146,7 +146,7 @@ impl Membership {
     /// Applies an entry if a member publishes its name and client URLs with it.
     fn replay_attributes(&mut self, entry: &Entry) {
         // The entry is applied already, so one that this version does not know is harmless.
-        let Ok(Some(command)) = apply::decode_entry(LogIndex(entry.index), entry.data.clone()) else {
+        let Ok(Some(command)) = state_machine::decode_entry(LogIndex(entry.index), entry.data.clone()) else {
             return;
         };
         if let Request::ClusterMemberAttrSet(request) = command.request

@@ -11,7 +11,7 @@ use crate::data_dir::voters::{configuration_of, list};
 use crate::data_dir::{KnownMembers, log_progress};
 use crate::files::error::{At, fail};
 use crate::files::{Error, Layout, Result};
-use apply::ConsistentIndex;
+use state_machine::ConsistentIndex;
 use backup::{BboltReader, Restored, SnapFile, snap_file_name};
 use membership::{Cluster, Version};
 use model::{ClusterId, LogIndex, Term};
@@ -229,7 +229,7 @@ fn check_log(log: &Recovered, database: &Database) -> Result<u64> {
         .iter()
         .filter(|entry| entry.is_normal() && !entry.data.is_empty());
     for entry in requests.filter(|entry| entry.index > applied) {
-        if let Err(error) = apply::decode_entry(LogIndex(entry.index), entry.data.clone()) {
+        if let Err(error) = state_machine::decode_entry(LogIndex(entry.index), entry.data.clone()) {
             fail!(
                 "entry {} of the raft log cannot be applied ({error}); was it written by a newer etcd?",
                 entry.index

@@ -3,7 +3,7 @@
 use crate::data_dir::voters::configuration_of;
 use crate::files::error::At;
 use crate::files::{Error, Result};
-use apply::ConsistentIndex;
+use state_machine::ConsistentIndex;
 use backup::{BboltReader, Restored};
 use membership::{Change, Cluster, RowFamily};
 use model::{LogIndex, MemberId, Revision, Term};

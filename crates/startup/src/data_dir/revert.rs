@@ -14,7 +14,7 @@ use crate::data_dir::{DataDir, marker};
 use crate::files::error::{At, fail};
 use crate::files::layout::Layout;
 use crate::files::{Disk, Result};
-use apply::ConsistentIndex;
+use state_machine::ConsistentIndex;
 use backup::{BboltReader, Steps};
 use membership::{Member, Version};
 use model::{LogIndex, Request, Revision};
@@ -102,7 +102,7 @@ impl DataDir {
 fn version_needed(stored: Version, entries: &[Entry]) -> Version {
     let requests = entries.iter().filter(|entry| entry.is_normal());
     let set = requests.filter_map(|entry| {
-        let command = apply::decode_entry(LogIndex(entry.index), entry.data.clone()).ok()??;
+        let command = state_machine::decode_entry(LogIndex(entry.index), entry.data.clone()).ok()??;
         match command.request {
             Request::ClusterVersionSet(request) => request.ver.parse().ok(),
             _ => None,

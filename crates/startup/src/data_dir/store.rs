@@ -3,7 +3,7 @@
 use crate::data_dir::voters::configuration_of;
 use crate::files::error::{At, REJOIN, fail};
 use crate::files::{Disk, Error, Layout, Result};
-use apply::ConsistentIndex;
+use state_machine::ConsistentIndex;
 use membership::Cluster;
 use model::ClusterId;
 use raft_engine::Configuration;
@@ -56,7 +56,7 @@ impl Store {
         let rows = view.snapshot().as_ref();
         Ok(Store {
             applied: ConsistentIndex::load(rows).at(path)?,
-            cluster: apply::load_cluster(rows, ClusterId(0)).at(path)?,
+            cluster: state_machine::load_cluster(rows, ClusterId(0)).at(path)?,
             path: path.to_owned(),
             keys,
             backend,

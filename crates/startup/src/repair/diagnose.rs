@@ -4,7 +4,7 @@ use crate::StartBug;
 use crate::history::History;
 use crate::repair::error::At;
 use crate::repair::{Damage, Error, MemberFiles, Part, Result};
-use apply::ConsistentIndex;
+use state_machine::ConsistentIndex;
 use raft_engine::consensus::HardState;
 use support::seeded_bugs::seeded_bug;
 use std::path::Path;
@@ -117,7 +117,7 @@ pub(crate) fn read_store(files: &MemberFiles, dir: &Path, verify: bool) -> stora
         }
     }
     ConsistentIndex::load(&*store.snapshot()?).map_err(|error| match error {
-        apply::Error::Storage(error) => error,
+        state_machine::Error::Storage(error) => error,
         error => storage::Error::Corrupt(error.to_string()),
     })
 }

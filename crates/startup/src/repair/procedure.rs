@@ -6,7 +6,7 @@ use crate::repair::diagnose::{read_log, read_store};
 use crate::repair::error::At;
 use crate::repair::record::repair_of;
 use crate::repair::{Damage, Error, MemberFiles, Part, Phase, Record, RepairBug, Result};
-use apply::ConsistentIndex;
+use state_machine::ConsistentIndex;
 use raft_engine::consensus::HardState;
 use support::seeded_bugs::seeded_bug;
 use std::path::PathBuf;
@@ -218,7 +218,7 @@ impl Repair {
         let store =
             (self.files.open_store)(&self.files.path(FETCHED_STORE)).map_err(|error| unusable(&error))?;
         let rows = store.snapshot().map_err(|error| unusable(&error))?;
-        let fetched = apply::load_lineage(&*rows).map_err(|error| unusable(&error))?;
+        let fetched = state_machine::load_lineage(&*rows).map_err(|error| unusable(&error))?;
         match lineage::compare(&fetched, &own.lineage) {
             lineage::Relation::Diverged => Err(unusable(&"the received store has diverged from this member")),
             _ => Ok(()),

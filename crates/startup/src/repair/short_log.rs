@@ -45,7 +45,7 @@ impl ShortLog {
             return Ok(None);
         }
         let opened = (files.open_store)(&store).at(&store)?;
-        let stored = apply::load_lineage(&*opened.snapshot().at(&store)?).at(&store)?;
+        let stored = state_machine::load_lineage(&*opened.snapshot().at(&store)?).at(&store)?;
         let is_foreign = matches!(
             lineage::compare(&stored, &history.lineage),
             lineage::Relation::Diverged

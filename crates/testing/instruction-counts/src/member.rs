@@ -1,7 +1,7 @@
 //! A member without Raft: the processing between the encoded request and the encoded response.
 
 use crate::operations::Failure;
-use apply::{ApplyResult, StateMachine, validate};
+use state_machine::{ApplyResult, StateMachine, validate};
 use auth::Tokens;
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
@@ -28,7 +28,7 @@ pub struct Member {
 impl Member {
     /// Creates a member with an empty store.
     pub fn new() -> Result<Member, Failure> {
-        let options = apply::Options {
+        let options = state_machine::Options {
             cluster: ClusterId(1),
             quota_bytes: Some(2 << 30),
             mvcc: mvcc::Options::default(),
@@ -73,7 +73,7 @@ impl Member {
             LogIndex(self.index),
             Term(1),
             &command,
-            apply::Client::Waits(None),
+            state_machine::Client::Waits(None),
         )?;
         self.responses.push(result?);
         Ok(())

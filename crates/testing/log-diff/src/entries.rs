@@ -1,7 +1,7 @@
 //! Random log entries. All of them are valid: an etcd stops at an entry that it cannot apply.
 
 use crate::Replica;
-use apply::validate;
+use state_machine::validate;
 use bytes::Bytes;
 use differential::{ApiVersion, Step, generate};
 use membership::{Change, ChangeKind, Member};
@@ -422,7 +422,7 @@ fn is_valid(request: &Request) -> bool {
         Request::Put(put) => validate::put(put).is_ok(),
         Request::DeleteRange(delete) => validate::delete_range(delete).is_ok(),
         Request::Txn(txn) => {
-            validate::txn(txn, validate::TXN_OPS_MAX).is_ok() && !apply::txn::is_read_only(txn)
+            validate::txn(txn, validate::TXN_OPS_MAX).is_ok() && !state_machine::txn::is_read_only(txn)
         }
         Request::LeaseGrant(grant) => grant.id != 0,
         _ => true,

@@ -1,7 +1,7 @@
 //! Our state machine, fed from an etcd's log.
 
 use crate::etcd_log;
-use apply::{Client, StateMachine};
+use state_machine::{Client, StateMachine};
 use auth::Tokens;
 use bytes::Bytes;
 use membership::{Change, ChangeKind};
@@ -30,7 +30,7 @@ pub struct Replica {
 impl Replica {
     /// Creates a state machine without data.
     pub fn new() -> anyhow::Result<Replica> {
-        let options = apply::Options {
+        let options = state_machine::Options {
             cluster: ClusterId(1),
             quota_bytes: None,
             mvcc: mvcc::Options::default(),
@@ -65,7 +65,7 @@ impl Replica {
             self.change(index, term, entry)?;
         } else if entry.data.is_empty() {
             self.machine.skip(index, term)?;
-        } else if let Some(command) = apply::decode_entry(index, entry.data.clone())? {
+        } else if let Some(command) = state_machine::decode_entry(index, entry.data.clone())? {
             let applied = self.machine.apply(index, term, &command, Client::None)?;
             self.rejected += u64::from(applied.result.is_err());
             // The generator needs to know users and roles.

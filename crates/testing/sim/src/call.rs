@@ -1,6 +1,6 @@
 //! Client requests and their execution on a member: the gateway's part, without gRPC.
 
-use apply::validate;
+use state_machine::validate;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, MemberId, Rejection, Request, Response};
 use node::{Caller, Error, Handle, Result};

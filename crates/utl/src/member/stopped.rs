@@ -6,7 +6,7 @@ use super::machine::at;
 use super::swap::Dirs;
 use crate::engine::Engine;
 use crate::{Result, progress, shadow};
-use apply::{Client, StateMachine};
+use state_machine::{Client, StateMachine};
 use backup::BboltReader;
 use ctl::Failure;
 use membership::{Change, ChangeKind, Raise, SiteChange};
@@ -56,7 +56,7 @@ impl Stopped {
             shadow::fill(&store, dir.path(), engine).map_err(at(&store))?;
             engine.open(dir.path()).map_err(Failure::error)?
         };
-        let options = apply::Options {
+        let options = state_machine::Options {
             cluster: ClusterId(0),
             quota_bytes: None,
             mvcc: mvcc::Options::default(),
@@ -97,7 +97,7 @@ impl Stopped {
         if entry.is_normal() {
             let data = Some(entry.data.clone()).filter(|data| !data.is_empty());
             match data
-                .map(|data| apply::decode_entry(index, data))
+                .map(|data| state_machine::decode_entry(index, data))
                 .transpose()?
                 .flatten()
             {

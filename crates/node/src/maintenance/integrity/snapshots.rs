@@ -189,13 +189,13 @@ impl Integrity {
 
     /// Returns whether a received snapshot lacks entries that this member has applied.
     #[seeded_bug(startup::StartBug::LineageNotCompared, return Ok(false))]
-    fn has_diverged_from(&self, dir: &Path) -> Result<bool, apply::Error> {
+    fn has_diverged_from(&self, dir: &Path) -> Result<bool, state_machine::Error> {
         let (own, _) = self.node.state.lineage(self.node.applied_index.get());
         if own.head == 0 {
             return Ok(false);
         }
         let (_links, store) = self.open_linked(dir, "lineage")?;
-        let received = apply::load_lineage(&*store.snapshot()?)?;
+        let received = state_machine::load_lineage(&*store.snapshot()?)?;
         Ok(lineage::compare(&received, &own) == lineage::Relation::Diverged)
     }
 

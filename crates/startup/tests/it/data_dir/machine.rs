@@ -1,6 +1,6 @@
 //! A machine with a data directory, and what its member must have.
 
-use apply::StateMachine;
+use state_machine::StateMachine;
 use bytes::Bytes;
 use membership::{Change, ChangeKind, Cluster, Member, Version};
 use model::pb::etcdserverpb::PutRequest;
@@ -167,7 +167,7 @@ pub struct ConfChange {
 }
 
 pub fn state_machine(backend: Arc<dyn Backend>) -> StateMachine {
-    let options = apply::Options {
+    let options = state_machine::Options {
         cluster: IDENTITY.cluster,
         quota_bytes: None,
         mvcc: mvcc::Options::default(),

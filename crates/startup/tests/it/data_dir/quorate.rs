@@ -1,7 +1,7 @@
 //! Quorate's use of a data directory: the real conversions, log and state machine, without Raft and threads.
 
 use super::machine::{ConfChange, IDENTITY, Machine, Payload, state_machine};
-use apply::{Client, StateMachine};
+use state_machine::{Client, StateMachine};
 use bytes::Bytes;
 use membership::{Change, ChangeKind, Version};
 use model::{Command, LogIndex, MemberId, Term};

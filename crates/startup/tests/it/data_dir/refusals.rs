@@ -2,7 +2,7 @@
 
 use super::machine::{IDENTITY, Machine, copy_files};
 use super::quorate::{Quorate, etcd_directory, open, open_store, revert, take_over};
-use apply::ConsistentIndex;
+use state_machine::ConsistentIndex;
 use model::MemberId;
 use startup::data_dir::Identity;
 use std::fs;

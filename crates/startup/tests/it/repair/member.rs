@@ -1,6 +1,6 @@
 //! A stopped member with damage, and the stores that other members send.
 
-use apply::ConsistentIndex;
+use state_machine::ConsistentIndex;
 use bytes::Bytes;
 use model::{LogIndex, Term};
 use raft_engine::consensus::HardState;

@@ -1,7 +1,7 @@
 //! A store with untrusted rows: every read returns the data or reports corruption.
 
 use crate::wire::Input;
-use apply::{Options, StateMachine};
+use state_machine::{Options, StateMachine};
 use bytes::Bytes;
 use model::pb::etcdserverpb::RangeRequest;
 use model::{ClusterId, KeyRange, Revision};

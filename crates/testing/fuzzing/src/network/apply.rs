@@ -2,7 +2,7 @@
 //! store must open again with the same hash.
 
 use crate::wire::Input;
-use apply::StateMachine;
+use state_machine::StateMachine;
 use bytes::Bytes;
 use model::{Command, LogIndex, MemberId, Revision, Term};
 use std::sync::Arc;
@@ -26,8 +26,8 @@ pub(crate) fn run(data: &[u8]) -> bool {
                 };
                 index += 1;
                 let client = match step % 2 {
-                    0 => ::apply::Client::Waits(None),
-                    _ => ::apply::Client::None,
+                    0 => state_machine::Client::Waits(None),
+                    _ => state_machine::Client::None,
                 };
                 let outcome = machine.apply(LogIndex(index), Term(1), &command, client);
                 let outcome = outcome.unwrap_or_else(|error| panic!("{command:?}: {error}"));

@@ -1,6 +1,6 @@
 //! Encoded requests with the validation that precedes a proposal, and log entries.
 
-use apply::validate;
+use state_machine::validate;
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use prost::Message;
@@ -54,6 +54,6 @@ fn entry(body: Bytes) -> bool {
     };
     let again = model::Command::decode(command.encode()).expect("an encoded message can be decoded");
     assert_eq!(again.encode(), command.encode());
-    let _ = apply::quota::cost(&command.request);
+    let _ = state_machine::quota::cost(&command.request);
     true
 }

@@ -2,7 +2,7 @@
 
 use super::requests::history;
 use crate::wire::{put_piece, with};
-use apply::StateMachine;
+use state_machine::StateMachine;
 use model::{Command, LogIndex, Term};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ fn machine() -> (Arc<MemoryBackend>, StateMachine) {
             LogIndex(index),
             Term(1),
             &Command::new(index, request),
-            apply::Client::Waits(None),
+            state_machine::Client::Waits(None),
         );
         applied
             .expect("applied without an error")

@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering;
 /// Returns the applied index, the hashes of the state and of its history, and the end of the log. A conversion keeps them.
 fn state_of(volume: &Volume) -> Result<impl PartialEq + std::fmt::Debug + use<>, Violation> {
     let store = volume.current_store()?;
-    let applied = apply::ConsistentIndex::load(&*store.snapshot().map_err(text)?).map_err(text)?;
+    let applied = state_machine::ConsistentIndex::load(&*store.snapshot().map_err(text)?).map_err(text)?;
     let (keys, _) = mvcc::Store::open(store, mvcc::Options::default()).map_err(text)?;
     let hashes = (
         keys.hash().map_err(text)?,

@@ -14,7 +14,7 @@ use crate::host::crashes::CRASH;
 use crate::oracle::Violation;
 use crate::oracle::text;
 use crate::world::time::SECOND;
-use apply::ConsistentIndex;
+use state_machine::ConsistentIndex;
 use backup::BboltReader;
 use membership::{Cluster, Member};
 use model::{ClusterId, LogIndex, MemberId, Term};
@@ -92,7 +92,7 @@ impl Operator<'_> {
         rows.put(ColumnFamily::Meta, "cluster/version", format!("3.{minor}.0"));
         database.restore(backend.clone(), 0, rows)?;
         let load = || mvcc::Store::open(backend.clone(), mvcc::Options::default());
-        let cluster = apply::load_cluster(load()?.0.view().snapshot().as_ref(), ClusterId(0))?;
+        let cluster = state_machine::load_cluster(load()?.0.view().snapshot().as_ref(), ClusterId(0))?;
         let mut members: Vec<Member> = cluster.members().cloned().collect();
         members[0].is_learner = minor < 7;
         members.extend((minor < 6).then(|| Member {

@@ -3,7 +3,7 @@
 use crate::services::console::call::Call;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
-use apply::changes::Operation;
+use state_machine::changes::Operation;
 use attribution::pb;
 use model::KeyRange;
 use model::pb::etcdserverpb::RangeRequest;

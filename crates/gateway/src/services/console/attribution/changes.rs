@@ -31,7 +31,7 @@ pub(super) fn describe_for(
     let readable = shared.node.keys().readable(&KeyRange::all(), caller)?;
     Ok(pb::DescribeChangeResponse {
         header: Some(shared.header()),
-        ..apply::changes::describe(&shared.node.view(), revision, &readable)?
+        ..state_machine::changes::describe(&shared.node.view(), revision, &readable)?
     })
 }
 

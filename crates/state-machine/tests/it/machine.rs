@@ -1,6 +1,6 @@
 //! State machines on memory stores, and complete store contents to compare.
 
-use apply::{Options, StateMachine};
+use state_machine::{Options, StateMachine};
 use auth::Tokens;
 use bytes::Bytes;
 use model::ClusterId;

@@ -41,7 +41,7 @@ fn run(input: &str) -> String {
             command.auth_revision = machine.applied_state().auth().revision();
         }
         let applied = machine
-            .apply(index, Term(1), &command, apply::Client::Waits(None))
+            .apply(index, Term(1), &command, state_machine::Client::Waits(None))
             .unwrap();
         machine.commit().unwrap();
         writeln!(output, "{line} → {}", show::result(&applied.result)).unwrap();

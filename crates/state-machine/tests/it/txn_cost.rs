@@ -1,6 +1,6 @@
 //! Limits of the keys that a transaction visits.
 
-use apply::txn_cost::{check, check_rows, needs_row_check, ranges};
+use state_machine::txn_cost::{check, check_rows, needs_row_check, ranges};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, Rejection};
 use mvcc::{Store, View};

@@ -1,8 +1,8 @@
 //! Properties of every log.
 
 use crate::{machine, parse, show};
-use apply::Client;
-use apply::StateMachine;
+use state_machine::Client;
+use state_machine::StateMachine;
 use model::{Command, LogIndex, Term};
 use proptest::prelude::*;
 use std::sync::Arc;
