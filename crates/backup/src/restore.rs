@@ -120,15 +120,15 @@ impl BboltReader {
     }
 
     fn auth(&self, batch: &mut Batch) -> Result<()> {
-        for (bucket, prefix) in [("authUsers", auth::rows::USER), ("authRoles", auth::rows::ROLE)] {
+        for (bucket, prefix) in [("authUsers", state_machine::auth::rows::USER), ("authRoles", state_machine::auth::rows::ROLE)] {
             let mut rows = self.rows(bucket)?;
             while let Some((key, value)) = rows.next()? {
                 put(batch, ColumnFamily::Auth, &[prefix, key].concat(), value);
             }
         }
         for (etcd_key, key) in [
-            ("authEnabled", auth::rows::ENABLED),
-            ("authRevision", auth::rows::REVISION),
+            ("authEnabled", state_machine::auth::rows::ENABLED),
+            ("authRevision", state_machine::auth::rows::REVISION),
         ] {
             if let Some(value) = self.get("auth", etcd_key.as_bytes())? {
                 put(batch, ColumnFamily::Auth, key, &value);

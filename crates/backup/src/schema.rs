@@ -118,11 +118,11 @@ fn fill<W: Write>(
         ("auth", file.auth()?),
         (
             "authRoles",
-            file.copy_with_prefix(ColumnFamily::Auth, auth::rows::ROLE)?,
+            file.copy_with_prefix(ColumnFamily::Auth, state_machine::auth::rows::ROLE)?,
         ),
         (
             "authUsers",
-            file.copy_with_prefix(ColumnFamily::Auth, auth::rows::USER)?,
+            file.copy_with_prefix(ColumnFamily::Auth, state_machine::auth::rows::USER)?,
         ),
         ("cluster", file.cluster()?),
         ("key", file.keys(source.view, versions)?),
@@ -188,10 +188,10 @@ impl<W: Write> BboltWriter<'_, W> {
         let mut rows = Rows::default();
         rows.add(
             "authEnabled",
-            self.rows.get(ColumnFamily::Auth, auth::rows::ENABLED)?,
+            self.rows.get(ColumnFamily::Auth, state_machine::auth::rows::ENABLED)?,
         );
         // etcd stores the first revision when it creates a database.
-        let revision = self.rows.get(ColumnFamily::Auth, auth::rows::REVISION)?;
+        let revision = self.rows.get(ColumnFamily::Auth, state_machine::auth::rows::REVISION)?;
         rows.add(
             "authRevision",
             Some(revision.unwrap_or_else(|| Bytes::copy_from_slice(&1u64.to_be_bytes()))),

@@ -45,7 +45,7 @@ pub struct Prepared {
     open_store: StoreOpener,
     fd_budget: FdBudget,
     gateway: gateway::Resources,
-    tokens: Arc<auth::Tokens>,
+    tokens: Arc<state_machine::auth::Tokens>,
     registry: Registry,
     backup: Option<ContinuousBackup>,
 }
@@ -63,7 +63,7 @@ impl Prepared {
             open_store,
             fd_budget,
             gateway: gateway_resources(config)?,
-            tokens: Arc::new(auth::Tokens::open(&config.auth_token, config.auth_token_ttl)?),
+            tokens: Arc::new(state_machine::auth::Tokens::open(&config.auth_token, config.auth_token_ttl)?),
             backup: backup.transpose()?,
             registry,
         })

@@ -17,7 +17,7 @@
 //! - `LeaseHandover` passes the remaining lease TTLs to the next leader.
 //! - `Diagnosis` reports a member's problems and peer connections to another member's console.
 //! - `Observer` reports the lease owners, watchers, load and rejected clients that a member has seen.
-//! - `Logins` lists the simple tokens that are in use, as explained in `auth/src/simple/sharing.rs`.
+//! - `Logins` lists the simple tokens that are in use, as explained in `state-machine/src/auth/simple/sharing.rs`.
 //!
 //! The `encoding` module of `raft-engine` describes the Raft messages themselves.
 //!

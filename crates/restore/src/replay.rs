@@ -86,7 +86,7 @@ impl Replay {
         let version = database.storage_version().map_err(unreadable)?;
         drop(database);
         std::fs::remove_file(&path).map_err(local)?;
-        let tokens = auth::Tokens::open("", Duration::ZERO).map_err(|error| Error::store(&error))?;
+        let tokens = state_machine::auth::Tokens::open("", Duration::ZERO).map_err(|error| Error::store(&error))?;
         let options = state_machine::Options {
             cluster: ClusterId(timeline.cluster),
             quota_bytes: None,

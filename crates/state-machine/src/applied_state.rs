@@ -3,7 +3,7 @@
 use crate::Alarms;
 use crate::terms::StoredTerms;
 use arc_swap::ArcSwap;
-use auth::AuthSnapshot;
+use crate::auth::AuthSnapshot;
 use lease::Lessor;
 use membership::Cluster;
 use parking_lot::Mutex;
@@ -59,7 +59,7 @@ impl AppliedState {
 /// Keys of leases, for permission checks.
 pub struct LeaseKeys<'a>(pub &'a Mutex<Lessor>);
 
-impl auth::LeaseKeys for LeaseKeys<'_> {
+impl crate::auth::LeaseKeys for LeaseKeys<'_> {
     fn all_keys(&self, lease: model::LeaseId, allowed: &mut dyn FnMut(&[u8]) -> bool) -> bool {
         self.0.lock().all_keys(lease, allowed)
     }

@@ -18,7 +18,7 @@ pub enum Error {
     Leases(#[from] lease::Error),
     /// Stored users and roles cannot be read.
     #[error("users and roles")]
-    Auth(#[from] auth::Error),
+    Auth(#[from] crate::auth::Error),
     /// Stored members cannot be read.
     #[error("members")]
     Members(#[from] membership::Error),

@@ -21,6 +21,7 @@ pub mod txn;
 pub mod txn_cost;
 pub mod validate;
 mod write;
+pub mod auth;
 
 pub use alarms::Alarms;
 pub use applied_state::{AppliedState, LeaseKeys};

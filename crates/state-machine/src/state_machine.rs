@@ -10,7 +10,7 @@ use crate::txn::{self, header};
 use crate::write::{ApplyStats, Client, WriteRequest};
 use crate::{Alarms, ConsistentIndex, Error, quota};
 use arc_swap::ArcSwap;
-use auth::{AuthStore, Principal, Tokens};
+use crate::auth::{AuthStore, Principal, Tokens};
 use bytes::Bytes;
 use lease::{Lessor, rows};
 use membership::{Change, Cluster, Raise, RowFamily, SiteChange, Version};

@@ -2,7 +2,7 @@
 
 use crate::database::{Database, back_up_with};
 use state_machine::{Options, StateMachine};
-use auth::Tokens;
+use state_machine::auth::Tokens;
 use bytes::Bytes;
 use membership::{Change, Member};
 use model::pb::etcdserverpb as pb;

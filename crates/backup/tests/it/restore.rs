@@ -2,7 +2,7 @@
 
 use crate::database::back_up_with;
 use state_machine::{ConsistentIndex, Options, StateMachine};
-use auth::Tokens;
+use state_machine::auth::Tokens;
 use backup::{BboltReader, Error};
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, Command, KeyRange, LogIndex, Request, Revision, Term};

@@ -6,7 +6,7 @@ use crate::shared::Shared;
 use crate::shared::caller::Credentials;
 use crate::status::rejected;
 use api::methods::{Permission, Rpc};
-use auth::Principal;
+use state_machine::auth::Principal;
 use http::request::Parts;
 use tonic::Status;
 

@@ -7,7 +7,7 @@ use crate::shared::caller::{Credentials, stream_principal};
 use crate::shared::{Shared, request_keys};
 use crate::status::rejected;
 use api::methods::{Permission, Rpc};
-use auth::AuthSnapshot;
+use state_machine::auth::AuthSnapshot;
 use model::{KeyRange, Rejection};
 use node::Caller;
 use std::sync::{Arc, Weak};

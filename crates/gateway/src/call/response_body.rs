@@ -100,7 +100,7 @@ pub(super) struct StreamChecks {
     pub permission: Option<Box<PermissionCheck>>,
     pub(super) attempt: Option<Box<Attempt>>,
     /// A stream cannot replace its token, so an open one counts as a use of it.
-    pub _token: Option<Box<auth::TokenHold>>,
+    pub _token: Option<Box<state_machine::auth::TokenHold>>,
     /// The certificate of a client behind a proxy.
     pub _certificate: Option<Box<monitor::CertificateUse>>,
 }

@@ -215,7 +215,7 @@ fn hold_token(
     connection: &Connection,
     method: Rpc,
     request: &Request<RequestSource>,
-) -> Option<auth::TokenHold> {
+) -> Option<state_machine::auth::TokenHold> {
     if !method.kind().is_long_lived() {
         return None;
     }

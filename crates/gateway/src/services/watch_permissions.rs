@@ -8,7 +8,7 @@ use crate::shared::caller::{Credentials, stream_principal};
 use crate::shared::library::Library;
 use crate::status::{go_text, rejected};
 use admission::client_identity::ClientIdentity;
-use auth::{AuthSnapshot, Principal};
+use state_machine::auth::{AuthSnapshot, Principal};
 use futures::FutureExt;
 use model::pb::etcdserverpb::WatchResponse;
 use model::{KeyRange, Rejection};

@@ -7,7 +7,7 @@ use crate::transport::refusal::refusal;
 use admission::client_identity::CertificateName;
 use api::methods::{Quorum, Rpc};
 use api::status_login;
-use auth::{AuthSnapshot, Principal};
+use state_machine::auth::{AuthSnapshot, Principal};
 use model::Rejection;
 use node::Caller;
 use std::sync::Arc;
@@ -98,7 +98,7 @@ impl Shared {
     pub async fn identify_for(&self, method: Rpc, credentials: &Credentials) -> Result<Caller, Status> {
         match credentials {
             Credentials::Token(token)
-                if token.starts_with(auth::STATUS_TOKEN_PREFIX)
+                if token.starts_with(state_machine::auth::STATUS_TOKEN_PREFIX)
                     && (status_login::accepts_token(method) || self.promotes_without_quorum(method))
                     && self.node.auth().is_enabled() =>
             {

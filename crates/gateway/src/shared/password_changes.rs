@@ -6,7 +6,7 @@
 use super::Shared;
 use super::caller::Credentials;
 use crate::status::rejected;
-use auth::{AuthSnapshot, Principal};
+use state_machine::auth::{AuthSnapshot, Principal};
 use model::Rejection;
 use node::Caller;
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use super::request_keys;
 use crate::messages::large_txns::operations_if_large;
 use admission::client_identity::ClientIdentity;
 use api::methods::Rpc;
-use auth::{AuthSnapshot, NoLeases, Principal};
+use state_machine::auth::{AuthSnapshot, NoLeases, Principal};
 use model::pb::etcdserverpb::{self as pb, request_op};
 use model::{KeyRange, Rejection};
 use node::RequestStats;

@@ -173,7 +173,7 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
     }
     report.line("note", crate::data::data_dir::NO_BACKUP);
     certificates::check(config, report);
-    let tokens = auth::Tokens::open(&config.auth_token, config.auth_token_ttl);
+    let tokens = state_machine::auth::Tokens::open(&config.auth_token, config.auth_token_ttl);
     if report.require(tokens.context("--auth-token")).is_some() && config.auth_token.starts_with("jwt") {
         report.ok("keys of --auth-token");
     }

@@ -165,7 +165,7 @@ impl NodeStateMachine {
             && self.node.enforces_quota();
         if matches!(applied.result, Err(Rejection::NoSpace)) {
             // The API server may use a replica, which cannot compact for it.
-            let principal = auth::Principal {
+            let principal = state_machine::auth::Principal {
                 user: &command.username,
                 revision: command.auth_revision,
             };

@@ -13,7 +13,7 @@ use crate::state::inner::NodeInner;
 use crate::{Caller, Error, Keys, Leases, Logins, Maintenance, Members, Result};
 use ::watch::Hub;
 use state_machine::Alarms;
-use auth::{AuthSnapshot, Tokens};
+use state_machine::auth::{AuthSnapshot, Tokens};
 use telemetry::traces::TracedRequest;
 use lease::Lessor;
 use membership::Cluster;

@@ -3,7 +3,7 @@
 use super::Handle;
 use crate::{Caller, RequestStats, Result};
 use state_machine::{txn, txn_cost};
-use auth::Principal;
+use state_machine::auth::Principal;
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{Command, DecodeError, Request, RequestKind, Response};

@@ -2,7 +2,7 @@
 
 use super::job::{Job, NEVER};
 use crate::state::shared::Shared;
-use auth::AuthSnapshot;
+use state_machine::auth::AuthSnapshot;
 use std::sync::Arc;
 use std::time::Duration;
 

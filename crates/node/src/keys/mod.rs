@@ -7,7 +7,7 @@ use crate::jobs::job::SOON;
 use crate::state::core::Core;
 use crate::{Caller, Error, ReadPermit, RequestStats, Result};
 use state_machine::{LeaseKeys, txn};
-use auth::{AuthSnapshot, Principal};
+use state_machine::auth::{AuthSnapshot, Principal};
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, Rejection, Request, Response, Revision};

@@ -4,7 +4,7 @@ use super::password_checks::Login;
 use super::{Logins, token_exchange};
 use crate::error::unexpected;
 use crate::{Caller, CredentialsBug, Error, Result};
-use auth::{AuthSnapshot, Credentials, Identity, Principal, password};
+use state_machine::auth::{AuthSnapshot, Credentials, Identity, Principal, password};
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::tokens::{TokensRequest, TokensResponse};
 use model::{Rejection, Request, Response};
@@ -219,7 +219,7 @@ impl Logins<'_> {
     }
 
     /// Keeps a simple token from expiring for as long as a stream is open.
-    pub fn hold_token(self, token: &str) -> Option<auth::TokenHold> {
+    pub fn hold_token(self, token: &str) -> Option<state_machine::auth::TokenHold> {
         self.node.resources.tokens.hold(token, self.node.clock.now())
     }
 
@@ -307,7 +307,7 @@ impl Logins<'_> {
     }
 
     /// Rejects old credentials. Revokes a permission that the request is meant to reduce, because a grant alone would
-    /// not always do that; see [`auth::AuthSnapshot::revocation_before`].
+    /// not always do that; see [`state_machine::auth::AuthSnapshot::revocation_before`].
     #[seeded_bug(
         CredentialsBug::ChangeRejectedEarly,
         if self.node.state.auth().is_enabled() && self.node.engine.status().last_index > self.node.applied_index.get().0 {

@@ -10,7 +10,7 @@ use crate::error::to_rejection;
 use crate::state::core::Core;
 use crate::state::shared::Shared;
 use state_machine::LeaseKeys;
-use auth::Principal;
+use state_machine::auth::Principal;
 use bytes::Bytes;
 use model::{Command, Rejection};
 use parking_lot::Mutex;

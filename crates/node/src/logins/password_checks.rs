@@ -11,7 +11,7 @@
 mod tests;
 
 use super::password_queue::{PasswordQueue, Permit};
-use auth::{Fingerprint, Tokens};
+use state_machine::auth::{Fingerprint, Tokens};
 use parking_lot::Mutex;
 use support::seeded_bugs::seeded_bug;
 use std::collections::{HashMap, HashSet};

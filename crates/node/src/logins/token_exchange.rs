@@ -1,10 +1,10 @@
-//! Runs the rounds of [`auth::TokenSharing`] over the network.
+//! Runs the rounds of [`state_machine::auth::TokenSharing`] over the network.
 
 use super::{LoginState, token_file};
 use crate::state::core::Core;
 use crate::state::shared::Shared;
 use crate::{Resources, Result};
-use auth::{Round, SavedTokens, TokenSharing};
+use state_machine::auth::{Round, SavedTokens, TokenSharing};
 use model::MemberId;
 use model::pb::quorate::tokens::{TokensRequest, TokensResponse};
 use parking_lot::Mutex;

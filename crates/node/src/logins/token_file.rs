@@ -1,10 +1,10 @@
-//! Reads and writes the file of [`auth::SavedTokens`]. Without the file, clients only have to log in again.
+//! Reads and writes the file of [`state_machine::auth::SavedTokens`]. Without the file, clients only have to log in again.
 
 use super::LoginState;
 use super::token_exchange::TokenExchange;
 use crate::state::core::Core;
 use crate::state::shared::Shared;
-use auth::Moment;
+use state_machine::auth::Moment;
 use model::LogIndex;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};

@@ -37,7 +37,7 @@ impl Resources {
         bootstrap: Bootstrap,
         network: Arc<impl Peers + raft_engine::Transport>,
     ) -> Resources {
-        let tokens = auth::Tokens::open("simple", Duration::from_secs(300));
+        let tokens = state_machine::auth::Tokens::open("simple", Duration::from_secs(300));
         Resources {
             data_dir,
             wal_dir: None,

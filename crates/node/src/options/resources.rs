@@ -38,7 +38,7 @@ pub struct Resources {
     pub log_disk: Option<Measure<DiskSpace>>,
 
     /// Authentication tokens known to this member.
-    pub tokens: Arc<auth::Tokens>,
+    pub tokens: Arc<state_machine::auth::Tokens>,
     /// Opens stores.
     pub open_store: StoreOpener,
     /// Requests to other members.

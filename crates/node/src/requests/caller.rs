@@ -1,6 +1,6 @@
 //! The user on whose behalf a request is made.
 
-use auth::{AuthSnapshot, Principal};
+use state_machine::auth::{AuthSnapshot, Principal};
 use mvcc::ReadMemory;
 use std::fmt;
 use std::sync::Arc;
@@ -50,8 +50,8 @@ impl Caller {
     }
 }
 
-impl From<auth::Identity> for Caller {
-    fn from(identity: auth::Identity) -> Caller {
+impl From<state_machine::auth::Identity> for Caller {
+    fn from(identity: state_machine::auth::Identity) -> Caller {
         Caller {
             username: identity.user,
             auth_revision: identity.revision,

@@ -5,7 +5,7 @@
 
 use crate::state::core::Core;
 use crate::state::shared::Shared;
-use auth::Principal;
+use state_machine::auth::Principal;
 use membership::Version;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::pb::etcdserverpb::{RequestOp, TxnRequest};

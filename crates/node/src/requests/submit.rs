@@ -6,7 +6,7 @@ use crate::error::to_rejection;
 use crate::state::core::Core;
 use crate::{Caller, Error, Patience, Quota, RequestStats, Result, SiteBug};
 use state_machine::quota;
-use auth::Principal;
+use state_machine::auth::Principal;
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{Command, MemberId, Rejection, Request, Response};
@@ -254,8 +254,8 @@ fn longest_row_key(request: &Request) -> usize {
     match request {
         Request::Put(put) => mvcc::row_key_bytes(&put.key),
         Request::Txn(txn) => longest_in_txn(txn),
-        Request::AuthUserAdd(user) => auth::rows::USER.len() + user.name.len(),
-        Request::AuthRoleAdd(role) => auth::rows::ROLE.len() + role.name.len(),
+        Request::AuthUserAdd(user) => state_machine::auth::rows::USER.len() + user.name.len(),
+        Request::AuthRoleAdd(role) => state_machine::auth::rows::ROLE.len() + role.name.len(),
         _ => 0,
     }
 }

@@ -7,7 +7,7 @@ use super::recovery::announces_compaction;
 use crate::GuestBug;
 use crate::state::fitness::Problem;
 use crate::state::shared::Shared;
-use auth::Principal;
+use state_machine::auth::Principal;
 use model::Request;
 use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;

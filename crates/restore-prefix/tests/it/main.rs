@@ -45,7 +45,7 @@ fn open(backend: &Arc<MemoryBackend>) -> StateMachine {
         quota_bytes: None,
         mvcc: mvcc::Options::default(),
         lease: lease::Options::default(),
-        tokens: Arc::new(auth::Tokens::open("", Duration::ZERO).unwrap()),
+        tokens: Arc::new(state_machine::auth::Tokens::open("", Duration::ZERO).unwrap()),
         learners_max: 1,
     };
     StateMachine::open(backend.clone(), options).unwrap()

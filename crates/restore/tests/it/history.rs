@@ -85,7 +85,7 @@ impl History {
             quota_bytes: None,
             mvcc: mvcc::Options::default(),
             lease: lease::Options::default(),
-            tokens: Arc::new(auth::Tokens::open("", Duration::ZERO).unwrap()),
+            tokens: Arc::new(state_machine::auth::Tokens::open("", Duration::ZERO).unwrap()),
             learners_max: 1,
         };
         let mut machine = StateMachine::open(Arc::new(MemoryBackend::new()), options).unwrap();

@@ -1,7 +1,7 @@
 //! State machines on memory stores, and complete store contents to compare.
 
 use state_machine::{Options, StateMachine};
-use auth::Tokens;
+use state_machine::auth::Tokens;
 use bytes::Bytes;
 use model::ClusterId;
 use std::ops::Bound;

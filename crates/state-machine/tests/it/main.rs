@@ -6,3 +6,4 @@ mod properties;
 mod scripts;
 mod show;
 mod txn_cost;
+mod auth;

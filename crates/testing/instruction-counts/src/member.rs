@@ -2,7 +2,7 @@
 
 use crate::operations::Failure;
 use state_machine::{ApplyResult, StateMachine, validate};
-use auth::Tokens;
+use state_machine::auth::Tokens;
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, Command, LogIndex, Request, Response, Term};

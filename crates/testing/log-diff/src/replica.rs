@@ -2,7 +2,7 @@
 
 use crate::etcd_log;
 use state_machine::{Client, StateMachine};
-use auth::Tokens;
+use state_machine::auth::Tokens;
 use bytes::Bytes;
 use membership::{Change, ChangeKind};
 use model::{ClusterId, LogIndex, MemberId, Request, Revision, Term};

@@ -61,7 +61,7 @@ impl Stopped {
             quota_bytes: None,
             mvcc: mvcc::Options::default(),
             lease: Default::default(),
-            tokens: Arc::new(auth::Tokens::open("", Duration::ZERO).map_err(Failure::error)?),
+            tokens: Arc::new(state_machine::auth::Tokens::open("", Duration::ZERO).map_err(Failure::error)?),
             learners_max: usize::MAX,
         };
         let state = StateMachine::open(backend, options)

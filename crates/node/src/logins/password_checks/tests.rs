@@ -1,7 +1,7 @@
 //! A model of logins in simulated time. It knows only the users' plain passwords and what a client can observe.
 
 use super::{Address, AddressCredit, Login, LoginBug, PasswordChecks};
-use auth::{AuthStore, PasswordCacheBug, Tokens};
+use state_machine::auth::{AuthStore, PasswordCacheBug, Tokens};
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, Request};

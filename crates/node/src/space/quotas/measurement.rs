@@ -4,7 +4,7 @@
 use super::idle::IdleMeasurement;
 use super::{Measured, Parts, Quota, QuotaUsage};
 use crate::space::SpaceBug;
-use auth::AuthSnapshot;
+use state_machine::auth::AuthSnapshot;
 use mvcc::{Store, Usage, UsageChanges};
 use support::seeded_bugs::seeded_bug;
 use std::ops::ControlFlow;

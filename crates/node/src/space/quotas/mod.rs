@@ -26,7 +26,7 @@ pub(crate) use measurement::{Measurement, Step};
 use super::SpaceBug;
 use crate::Result;
 use arc_swap::{ArcSwap, ArcSwapOption};
-use auth::{AuthSnapshot, Principal};
+use state_machine::auth::{AuthSnapshot, Principal};
 use bytes::Bytes;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::pb::etcdserverpb::{PutRequest, RequestOp};

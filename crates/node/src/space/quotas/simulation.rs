@@ -5,7 +5,7 @@
 use super::{Measurement, Quota, QuotaScope, QuotaUsage, Step, StoreSpace};
 use crate::space::SpaceBug;
 use crate::space::recovery::Compactor;
-use auth::{AuthSnapshot, Principal};
+use state_machine::auth::{AuthSnapshot, Principal};
 use bytes::Bytes;
 use model::pb::etcdserverpb::PutRequest;
 use model::{KeyRange, Request, Revision};

@@ -172,7 +172,7 @@ pub fn state_machine(backend: Arc<dyn Backend>) -> StateMachine {
         quota_bytes: None,
         mvcc: mvcc::Options::default(),
         lease: lease::Options::default(),
-        tokens: Arc::new(auth::Tokens::open("simple", Duration::from_secs(300)).unwrap()),
+        tokens: Arc::new(state_machine::auth::Tokens::open("simple", Duration::from_secs(300)).unwrap()),
         learners_max: 1,
     };
     StateMachine::open(backend, options).unwrap()

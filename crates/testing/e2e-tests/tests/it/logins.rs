@@ -80,7 +80,7 @@ async fn restart_stopped(member: &mut Member) {
 async fn a_rolling_restart_keeps_tokens_unless_their_password_changes() {
     let key = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../../auth/tests/keys/ed25519.pem"
+        "/../../state-machine/tests/auth/keys/ed25519.pem"
     );
     for kind in [
         "simple".to_owned(),

@@ -8,8 +8,8 @@ use model::ClusterId;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-static TOKENS: LazyLock<Arc<auth::Tokens>> = LazyLock::new(|| {
-    let tokens = auth::Tokens::open("simple", Duration::ZERO);
+static TOKENS: LazyLock<Arc<state_machine::auth::Tokens>> = LazyLock::new(|| {
+    let tokens = state_machine::auth::Tokens::open("simple", Duration::ZERO);
     Arc::new(tokens.expect("simple tokens need no file"))
 });
 
@@ -52,7 +52,7 @@ fn users(rows: Vec<(Bytes, Bytes)>) -> bool {
         .iter()
         .map(|(key, _)| String::from_utf8_lossy(key).into_owned())
         .collect();
-    let Ok(store) = auth::AuthStore::load(rows, TOKENS.clone()) else {
+    let Ok(store) = state_machine::auth::AuthStore::load(rows, TOKENS.clone()) else {
         return false;
     };
     let rules = store.snapshot();

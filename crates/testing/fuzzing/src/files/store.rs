@@ -65,7 +65,7 @@ pub(crate) fn options() -> Options {
             ..mvcc::Options::default()
         },
         lease: lease::Options::default(),
-        tokens: Arc::new(auth::Tokens::open("simple", Duration::ZERO).expect("simple tokens need no file")),
+        tokens: Arc::new(state_machine::auth::Tokens::open("simple", Duration::ZERO).expect("simple tokens need no file")),
         learners_max: 1,
     }
 }

@@ -1,6 +1,6 @@
 //! Tokens from clients, and key files for signing tokens.
 
-use auth::{AuthSnapshot, Tokens};
+use state_machine::auth::{AuthSnapshot, Tokens};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use ring::hmac;

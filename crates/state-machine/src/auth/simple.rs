@@ -4,7 +4,7 @@ pub(crate) mod eviction;
 pub(crate) mod saved;
 pub(crate) mod sharing;
 
-use crate::Identity;
+use crate::auth::Identity;
 use eviction::{Evictions, IDLE_TOKENS_MAX};
 use model::{LogIndex, Rejection};
 use parking_lot::{Mutex, RwLock};

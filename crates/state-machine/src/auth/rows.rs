@@ -7,7 +7,7 @@
 //! | `user/` name | `authpb.User` |
 //! | `role/` name | `authpb.Role` |
 
-use crate::Error;
+use crate::auth::Error;
 use bytes::Bytes;
 use model::pb::authpb;
 use prost::Message;

@@ -1,7 +1,7 @@
 //! A model of two members, at which one client logs in for each request. The other clients must not notice.
 
-use crate::cluster_member::{Disk, Entry, Member, run_round};
-use auth::EvictionBug;
+use crate::auth::cluster_member::{Disk, Entry, Member, run_round};
+use state_machine::auth::EvictionBug;
 use model::pb::etcdserverpb as pb;
 use model::{Request, Response};
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! etcd has one auth revision for everything, and applying a log entry must give the same result as in etcd. This history is
 //! therefore neither stored nor used to apply entries. A member knows only the part that it has seen since its start.
 
-use crate::{AuthSnapshot, Principal};
+use crate::auth::{AuthSnapshot, Principal};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};

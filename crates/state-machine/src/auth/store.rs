@@ -1,10 +1,10 @@
 //! Replicated users and roles, changed by applied commands.
 
-use crate::account_history::AccountHistory;
-use crate::grants::RolePermissions;
-use crate::rows::{self, Stored};
-use crate::snapshot::UserPermissions;
-use crate::{AuthSnapshot, Error, Row, Tokens};
+use crate::auth::account_history::AccountHistory;
+use crate::auth::grants::RolePermissions;
+use crate::auth::rows::{self, Stored};
+use crate::auth::snapshot::UserPermissions;
+use crate::auth::{AuthSnapshot, Error, Row, Tokens};
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, Rejection, Request, Response};

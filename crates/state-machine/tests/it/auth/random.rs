@@ -1,6 +1,6 @@
 //! Random commands, and the invariants that hold after each of them.
 
-use auth::{AuthStore, Tokens};
+use state_machine::auth::{AuthStore, Tokens};
 use bytes::Bytes;
 use model::pb::authpb::Permission;
 use model::pb::etcdserverpb as pb;

@@ -1,7 +1,7 @@
 //! Runs the scripts in tests/scripts: blocks of commands, `---`, and the expected output. `UPDATE_GOLDENFILES=1`
 //! records the output again; review it before committing.
 
-use auth::{AuthStore, NoLeases, Principal, Tokens};
+use state_machine::auth::{AuthStore, NoLeases, Principal, Tokens};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -238,7 +238,7 @@ fn show(response: Result<Response, Rejection>) -> String {
 
 #[test]
 fn scripts_produce_the_recorded_output() {
-    golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts"), |script| {
+    golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/auth/scripts"), |script| {
         let mut harness = Harness::new();
         golden::run_blocks(script, |line| harness.run(line))
     });

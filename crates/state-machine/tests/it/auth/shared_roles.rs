@@ -1,6 +1,6 @@
 //! Users that share roles, compared with a model that lists the keys of each role.
 
-use auth::{AuthStore, Principal, Tokens};
+use state_machine::auth::{AuthStore, Principal, Tokens};
 use model::pb::authpb::Permission;
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LogIndex, Request};
@@ -158,6 +158,6 @@ fn users_may_access_exactly_the_keys_of_their_roles() {
     compare_with_model();
 }
 
-support::seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, auth::GrantBug, || {
+support::seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, state_machine::auth::GrantBug, || {
     std::panic::catch_unwind(compare_with_model).is_err()
 });

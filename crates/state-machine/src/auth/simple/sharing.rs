@@ -10,7 +10,7 @@
 
 use super::eviction::{EvictionBug, IDLE_TOKENS_MAX};
 use super::{PREFIX_LEN, SimpleTokens, Table, Token, UNSET, index_of, millis};
-use crate::Tokens;
+use crate::auth::Tokens;
 use bytes::Bytes;
 use model::pb::quorate::tokens as pb;
 use model::{LogIndex, MemberId};

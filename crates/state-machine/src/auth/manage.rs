@@ -1,10 +1,10 @@
 //! Commands for users, roles and authentication (etcd server/auth/store.go).
 
-use crate::grants::{GrantBug, RolePermissions};
-use crate::permission_order;
-use crate::rows::{self, Row};
-use crate::snapshot::{AuthSnapshot, ROOT, UserPermissions};
-use crate::store::AuthStore;
+use crate::auth::grants::{GrantBug, RolePermissions};
+use crate::auth::permission_order;
+use crate::auth::rows::{self, Row};
+use crate::auth::snapshot::{AuthSnapshot, ROOT, UserPermissions};
+use crate::auth::store::AuthStore;
 use base64::Engine;
 use base64::alphabet;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};

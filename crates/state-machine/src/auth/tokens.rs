@@ -1,9 +1,9 @@
 //! Authentication tokens.
 
-use crate::jwt::Jwt;
-use crate::simple::{self, PREFIX_LEN, SimpleTokens};
-use crate::status_tokens::{Lifetime, StatusTokens};
-use crate::{AuthSnapshot, Error, Evictions, Identity, PasswordCache};
+use crate::auth::jwt::Jwt;
+use crate::auth::simple::{self, PREFIX_LEN, SimpleTokens};
+use crate::auth::status_tokens::{Lifetime, StatusTokens};
+use crate::auth::{AuthSnapshot, Error, Evictions, Identity, PasswordCache};
 use model::{LogIndex, Rejection};
 use std::sync::Arc;
 use std::time::Duration;

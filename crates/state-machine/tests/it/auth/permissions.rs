@@ -1,6 +1,6 @@
 //! Permissions that each part of a request needs. For each of them, a user with all others is rejected.
 
-use auth::{AuthSnapshot, AuthStore, LeaseKeys, NoLeases, Principal, Tokens};
+use state_machine::auth::{AuthSnapshot, AuthStore, LeaseKeys, NoLeases, Principal, Tokens};
 use bytes::Bytes;
 use model::pb::authpb::{Permission, permission::Type};
 use model::pb::etcdserverpb as pb;
@@ -430,7 +430,7 @@ fn unknown_users_take_as_long_as_known_ones() {
     for (name, cost) in names.into_iter().zip([4, 5, 6]) {
         let user = pb::AuthUserAddRequest {
             name: name.into(),
-            hashed_password: auth::password::hash(name, cost).unwrap(),
+            hashed_password: state_machine::auth::password::hash(name, cost).unwrap(),
             ..Default::default()
         };
         apply(&mut store, Request::AuthUserAdd(user));

@@ -1,6 +1,6 @@
 //! The result of checking a credential.
 
-use crate::Principal;
+use crate::auth::Principal;
 
 /// User identified by a token or a certificate.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,8 +1,8 @@
 //! The keys that roles grant. A role prepares its ranges once, and its users share them: combining them for each user
 //! would take memory for every pair of a user and a permission. A check therefore asks each role of the user.
 
-use crate::key_range_set::{KeyRangeSet, interval};
-use crate::permission_tree::PermissionTree;
+use crate::auth::key_range_set::{KeyRangeSet, interval};
+use crate::auth::permission_tree::PermissionTree;
 use model::KeyRange;
 use model::pb::authpb::permission::Type;
 use model::pb::authpb::{Permission, Role};

@@ -8,7 +8,7 @@
 //! The shape is that of a textbook red-black tree (Cormen et al., Introduction to Algorithms, chapter 13) without
 //! deletions. The permissions are inserted in the order in which the user's roles contain them.
 
-use crate::key_range_set::Interval;
+use crate::auth::key_range_set::Interval;
 
 /// Index of the black node that stands for a missing child or parent.
 const NIL: usize = 0;
@@ -153,7 +153,7 @@ impl PermissionTree {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::key_range_set::interval;
+    use crate::auth::key_range_set::interval;
     use model::KeyRange;
 
     fn tree(ranges: &[(&'static str, &'static str)]) -> PermissionTree {

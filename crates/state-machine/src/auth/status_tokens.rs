@@ -3,7 +3,7 @@
 //! The member may have missed a change of the password. So such a token only serves to ask this member for the state of
 //! the cluster, which the holder of an ordinary token from before that change can do there as well.
 
-use crate::Identity;
+use crate::auth::Identity;
 use model::Rejection;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -87,7 +87,7 @@ impl fmt::Debug for StatusTokens {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Tokens;
+    use crate::auth::Tokens;
 
     const fn secs(seconds: u64) -> Duration {
         Duration::from_secs(seconds)
@@ -106,7 +106,7 @@ mod tests {
         let tokens = Tokens::open("simple", secs(10)).unwrap();
         let token = tokens.issue_for_status(identity("ada"), 1, secs(0)).unwrap();
         let invalid = Err(Rejection::InvalidAuthToken);
-        let auth = crate::AuthSnapshot::default();
+        let auth = crate::auth::AuthSnapshot::default();
         assert_eq!(
             tokens.status.identify(&token, secs(1), |_| true),
             Ok(identity("ada"))

@@ -1,8 +1,8 @@
 //! Permissions of all users at one moment.
 
-use crate::account_history::AccountHistory;
-use crate::grants::{Access, Grants, RecentTrees, RolePermissions, Roles};
-use crate::password;
+use crate::auth::account_history::AccountHistory;
+use crate::auth::grants::{Access, Grants, RecentTrees, RolePermissions, Roles};
+use crate::auth::password;
 use bytes::Bytes;
 use model::pb::authpb::User;
 use model::{KeyRange, Rejection, Request};

@@ -1,6 +1,6 @@
 //! A member for the models of logins: its users, tokens and disk, without Raft or a network.
 
-use auth::{AuthStore, Moment, Round, SavedTokens, TokenSharing, Tokens};
+use state_machine::auth::{AuthStore, Moment, Round, SavedTokens, TokenSharing, Tokens};
 use bytes::Bytes;
 use lineage::{Lineage, Terms};
 use model::pb::quorate::tokens::TokensResponse;

@@ -48,13 +48,13 @@ mod tests {
                 | Certificate::from_der(der).is_ok()
         };
         for file in [
-            &include_bytes!("../tests/keys/rsa_cert.pem")[..],
-            include_bytes!("../tests/keys/ec256_cert.pem"),
-            include_bytes!("../tests/keys/ec256.pem"),
-            include_bytes!("../tests/keys/ec384_pkcs8.pem"),
-            include_bytes!("../tests/keys/ec521.pem"),
-            include_bytes!("../tests/keys/ed25519.pem"),
-            include_bytes!("../tests/keys/rsa_public.pem"),
+            &include_bytes!("../../tests/auth/keys/rsa_cert.pem")[..],
+            include_bytes!("../../tests/auth/keys/ec256_cert.pem"),
+            include_bytes!("../../tests/auth/keys/ec256.pem"),
+            include_bytes!("../../tests/auth/keys/ec384_pkcs8.pem"),
+            include_bytes!("../../tests/auth/keys/ec521.pem"),
+            include_bytes!("../../tests/auth/keys/ed25519.pem"),
+            include_bytes!("../../tests/auth/keys/rsa_public.pem"),
         ] {
             assert!(private(file).is_ok() != public(file).is_ok());
             for pem::Block { der, .. } in pem::parse(file).blocks {

@@ -7,7 +7,7 @@
 //! because the salt stays secret. Tokens from other issuers lack the digest, and are judged by their auth revision alone,
 //! which a restore lowers.
 
-use crate::{AccountBug, AuthSnapshot, Error, Identity, keys};
+use crate::auth::{AccountBug, AuthSnapshot, Error, Identity, keys};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use model::Rejection;

@@ -1,7 +1,7 @@
 //! Permission checks of whole requests, for every type of request.
 
-use crate::grants::Access;
-use crate::{AuthSnapshot, Principal};
+use crate::auth::grants::Access;
+use crate::auth::{AuthSnapshot, Principal};
 use bytes::Bytes;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::pb::etcdserverpb::{self as pb, request_op};

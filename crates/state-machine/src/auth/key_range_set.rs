@@ -148,7 +148,7 @@ mod tests {
             }
         }
     }
-    use crate::grants::{Access, Grants, RecentTrees, RolePermissions};
+    use crate::auth::grants::{Access, Grants, RecentTrees, RolePermissions};
     use model::pb::authpb::{Permission, Role};
     use proptest::prelude::*;
 

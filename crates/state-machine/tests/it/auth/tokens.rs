@@ -1,6 +1,6 @@
 //! Tokens of all types, with keys in all supported formats.
 
-use auth::{AuthSnapshot, AuthStore, Error, Identity, Tokens};
+use state_machine::auth::{AuthSnapshot, AuthStore, Error, Identity, Tokens};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use model::pb::etcdserverpb::AuthRoleAddRequest;
@@ -11,7 +11,7 @@ use std::time::Duration;
 const NOW: u64 = 1_700_000_000;
 
 fn keys(name: &str) -> String {
-    format!("{}/tests/keys/{name}.pem", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/tests/auth/keys/{name}.pem", env!("CARGO_MANIFEST_DIR"))
 }
 
 /// Opens JWT tokens with the given method and key files.
@@ -248,7 +248,7 @@ fn the_prefix_of_a_simple_token_consists_of_letters() {
 /// the keys in this directory.
 #[test]
 fn tokens_created_by_etcd_are_accepted() {
-    let tokens_of_go = include_str!("../keys/golang_jwt.txt");
+    let tokens_of_go = include_str!("../../auth/keys/golang_jwt.txt");
     assert_eq!(tokens_of_go.lines().count(), 6);
     for line in tokens_of_go.lines() {
         let (method, token) = line.split_once(' ').unwrap();
