@@ -5,7 +5,7 @@ use crate::schema::ConfState;
 use crate::{Error, Restored, Result};
 use state_machine::ConsistentIndex;
 use bytes::Bytes;
-use membership::rows::Kind;
+use state_machine::membership::rows::Kind;
 use model::{LogIndex, MemberId, Term};
 use prost::Message;
 use std::path::{Path, PathBuf};

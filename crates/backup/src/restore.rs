@@ -139,8 +139,8 @@ impl BboltReader {
 
     fn cluster(&self, batch: &mut Batch) -> Result<()> {
         for (etcd_key, key) in [
-            ("clusterVersion", membership::rows::VERSION),
-            ("downgrade", membership::rows::DOWNGRADE),
+            ("clusterVersion", state_machine::membership::rows::VERSION),
+            ("downgrade", state_machine::membership::rows::DOWNGRADE),
         ] {
             if let Some(value) = self.get("cluster", etcd_key.as_bytes())? {
                 put(batch, ColumnFamily::Meta, key, &value);

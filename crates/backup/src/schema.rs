@@ -5,7 +5,7 @@ use crate::tree::BTreeWriter;
 use crate::{Error, Result};
 use state_machine::Alarms;
 use bytes::Bytes;
-use membership::rows::Kind;
+use state_machine::membership::rows::Kind;
 use model::{EventKind, LogIndex, Revision, RevisionKey, Term};
 use mvcc::{Read, View};
 use prost::Message;
@@ -203,11 +203,11 @@ impl<W: Write> BboltWriter<'_, W> {
         let mut rows = Rows::default();
         rows.add(
             "clusterVersion",
-            self.rows.get(ColumnFamily::Meta, membership::rows::VERSION)?,
+            self.rows.get(ColumnFamily::Meta, state_machine::membership::rows::VERSION)?,
         );
         rows.add(
             "downgrade",
-            self.rows.get(ColumnFamily::Meta, membership::rows::DOWNGRADE)?,
+            self.rows.get(ColumnFamily::Meta, state_machine::membership::rows::DOWNGRADE)?,
         );
         self.write_sorted(rows)
     }

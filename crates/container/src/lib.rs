@@ -11,7 +11,7 @@ mod variables;
 
 use config::Config;
 use config::command_line::{self, Request};
-use membership::ReplacementPolicy;
+use state_machine::membership::ReplacementPolicy;
 use std::io::Read;
 use std::process::ExitCode;
 use std::time::Duration;

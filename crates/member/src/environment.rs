@@ -11,7 +11,7 @@ use config::address::texts;
 use config::command_line::ETCD_VERSION;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use membership::{Cluster, Member, Version};
+use state_machine::membership::{Cluster, Member, Version};
 use model::{ClusterId, EventQueue, MemberEvent, MemberId};
 use node::StoreOpener;
 use peer::{Authenticator, Connector, FetchError, IncomingConnection, JoinRequest, Prober, StoreRequest};
@@ -162,7 +162,7 @@ impl Environment for Process<'_> {
             cluster.members().flat_map(|it| it.peer_urls.clone()).collect()
         };
         let resolved = Resolved::differences(&urls(listed), &urls(&running)).await;
-        let matched = membership::match_member_ids(listed, &running, |url| resolved.canonical(url)).ok()?;
+        let matched = state_machine::membership::match_member_ids(listed, &running, |url| resolved.canonical(url)).ok()?;
         let id = matched.member_by_name(&listed.member(own)?.name)?.id;
         Some(running.member(id)?.peer_urls.clone())
     }
@@ -286,8 +286,8 @@ async fn check_version(url: &str, connector: &dyn Connector) -> anyhow::Result<(
     let Ok(cluster) = versions.cluster.parse::<Version>() else {
         return Ok(());
     };
-    let counted = membership::version_in_cluster(ours, Some(cluster));
-    if !membership::may_join(counted, cluster, membership::Downgrade::Off) {
+    let counted = state_machine::membership::version_in_cluster(ours, Some(cluster));
+    if !state_machine::membership::may_join(counted, cluster, state_machine::membership::Downgrade::Off) {
         bail!("incompatible with current running cluster: cluster version {cluster}, server version {ours}");
     }
     Ok(())

@@ -17,7 +17,7 @@
 //! that it can read. Any new store format or kind of log entry has to allow for such a member.
 
 use crate::Peers;
-use membership::Cluster;
+use state_machine::membership::Cluster;
 use model::MemberId;
 use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
@@ -41,9 +41,9 @@ support::seeded_bugs::declare! {
 #[derive(Clone, Copy)]
 pub(crate) enum Capability {
     StoreFormat3,
-    /// The entries of [`membership::SiteChange`].
+    /// The entries of [`state_machine::membership::SiteChange`].
     SiteChanges,
-    /// The entry [`membership::Raise`].
+    /// The entry [`state_machine::membership::Raise`].
     Raise,
     /// A leader adds a pending voter. The entries stop no other member.
     PendingVoters,
@@ -102,7 +102,7 @@ pub(crate) async fn first_without(
 mod tests {
     use super::*;
     use crate::{BoxFuture, Result};
-    use membership::Member;
+    use state_machine::membership::Member;
     use model::pb::etcdserverpb as pb;
     use model::{ClusterId, LeaseId};
     use std::future::{pending, ready};

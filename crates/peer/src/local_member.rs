@@ -67,7 +67,7 @@ impl LocalMember {
     pub(crate) fn versions(&self, etcd_version: &str) -> Versions {
         let cluster = self.node.upgrade().and_then(|node| node.cluster().version());
         let server = match etcd_version.parse() {
-            Ok(ours) => membership::version_in_cluster(ours, cluster).to_string(),
+            Ok(ours) => state_machine::membership::version_in_cluster(ours, cluster).to_string(),
             Err(_) => etcd_version.to_owned(),
         };
         let cluster_or = |without: &str| cluster.map_or_else(|| without.to_owned(), |it| it.to_string());
@@ -80,7 +80,7 @@ impl LocalMember {
     }
 
     pub(crate) fn members(&self) -> Vec<pb::Member> {
-        let listed = |node: Handle| node.cluster().listed().map(membership::Member::to_pb).collect();
+        let listed = |node: Handle| node.cluster().listed().map(state_machine::membership::Member::to_pb).collect();
         self.node.upgrade().map(listed).unwrap_or_default()
     }
 

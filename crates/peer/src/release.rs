@@ -5,7 +5,7 @@
 //! same address are never outdated. A member sends no Raft messages to an outdated peer, and rejects its calls.
 
 use crate::Versions;
-use membership::Version;
+use state_machine::membership::Version;
 use thiserror::Error;
 
 const OLDEST: Version = Version::new(0, 6);

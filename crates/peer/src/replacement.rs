@@ -4,7 +4,7 @@
 use crate::{Authenticator, Connector, JoinRequest, JoinResponse, Successors, nonce_of, request_join};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use membership::ReplacementPolicy;
+use state_machine::membership::ReplacementPolicy;
 use model::MemberId;
 use node::{Handle, MemberReplacer, WeakHandle};
 use std::sync::Arc;

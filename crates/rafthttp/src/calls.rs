@@ -226,7 +226,7 @@ impl node::Peers for Peers {
     fn member_ids(
         &self,
         cluster: ClusterId,
-        member: &membership::Member,
+        member: &state_machine::membership::Member,
     ) -> BoxFuture<Option<Vec<MemberId>>> {
         let (peers, urls) = (self.quorate.clone(), member.peer_urls.clone());
         Box::pin(async move { peers.member_ids(cluster, urls).await })

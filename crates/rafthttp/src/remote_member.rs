@@ -10,7 +10,7 @@ use crate::receive::receive_streams;
 use crate::send::post_messages;
 use crate::shared::Shared;
 use bytes::Bytes;
-use membership::Version;
+use state_machine::membership::Version;
 use model::MemberId;
 use parking_lot::Mutex;
 use peer::{Outbox, version_of};

@@ -13,7 +13,7 @@ use futures::StreamExt;
 use http::{Method, StatusCode};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
-use membership::Version;
+use state_machine::membership::Version;
 use model::MemberId;
 use parking_lot::Mutex;
 use peer::{ConnectionHandle, HttpBody};

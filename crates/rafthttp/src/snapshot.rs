@@ -76,7 +76,7 @@ async fn transfer(shared: &Shared, member: &RemoteMember, message: Bytes) -> Res
         .map_err(|error| error.to_string())?;
     let (index, bytes) = (export.metadata.index, export.bytes);
     let message = Message::decode(message)?;
-    let data = membership::v2_store(&export.members, &export.removed, &export.version, index);
+    let data = state_machine::membership::v2_store(&export.members, &export.removed, &export.version, index);
     let message = with_snapshot(&message, &export.metadata, &data)?;
     let mut connection = shared.client(member.id).connect_any(&member.urls()).await?;
     let progress = Arc::new(Mutex::new(Progress::Sending(Instant::now())));

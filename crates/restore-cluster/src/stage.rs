@@ -3,7 +3,7 @@
 use crate::Error;
 use crate::bump::{catalog, revision_bump};
 use archive::{Location, Reader, Target};
-use membership::{Cluster, Member};
+use state_machine::membership::{Cluster, Member};
 use model::ClusterId;
 use restore::{Context, Event, Request};
 use startup::Restored;

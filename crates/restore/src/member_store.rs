@@ -18,8 +18,8 @@ use storage::{Backend, Batch, ColumnFamily};
 const KEPT_META: [&[u8]; 4] = [
     mvcc::META_PREFIX,
     state_machine::Alarms::PREFIX,
-    membership::rows::VERSION,
-    membership::rows::DOWNGRADE,
+    state_machine::membership::rows::VERSION,
+    state_machine::membership::rows::DOWNGRADE,
 ];
 
 /// Replaces the members and the position in their log by `rows`, durably. `bump` is as in [`backup::BboltReader::restore`].

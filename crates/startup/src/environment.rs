@@ -6,7 +6,7 @@ use crate::repair::{MemberFiles, Request};
 use crate::{Caller, Initial, Profile, StartupState};
 use async_trait::async_trait;
 use lineage::Lineage;
-use membership::{Cluster, Member};
+use state_machine::membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
 use std::path::Path;
 use std::sync::Arc;

@@ -114,7 +114,7 @@ fn of_store(error: &(dyn Error + 'static)) -> Option<Cause> {
         }
         (Some(mvcc::Error::Corrupt(_)), ..)
         | (_, Some(backup::Error::Corrupt(_)), _)
-        | (.., Some(Auth(_) | Leases(_) | Meta(_) | Members(membership::Error::CorruptRow(_)))) => {
+        | (.., Some(Auth(_) | Leases(_) | Meta(_) | Members(state_machine::membership::Error::CorruptRow(_)))) => {
             Some(Cause::Damage)
         }
         _ => of_kind(error.downcast_ref::<storage::Error>()?.kind()),

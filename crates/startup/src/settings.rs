@@ -1,7 +1,7 @@
 //! The settings that a start depends on.
 
 use crate::files::Layout;
-use membership::{Cluster, InitialCluster};
+use state_machine::membership::{Cluster, InitialCluster};
 use model::MemberId;
 use std::path::PathBuf;
 

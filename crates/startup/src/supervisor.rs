@@ -145,7 +145,7 @@ impl Supervisor {
     }
 
     /// Returns the last list of members that had this one before its start, or the list with which it has joined.
-    pub fn members_at_start(&self) -> &[membership::Member] {
+    pub fn members_at_start(&self) -> &[state_machine::membership::Member] {
         &self.initial.history.members
     }
 

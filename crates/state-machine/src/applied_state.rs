@@ -5,7 +5,7 @@ use crate::terms::StoredTerms;
 use arc_swap::ArcSwap;
 use crate::auth::AuthSnapshot;
 use lease::Lessor;
-use membership::Cluster;
+use crate::membership::Cluster;
 use parking_lot::Mutex;
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 
 use crate::Error;
 use bytes::Bytes;
-use membership::convert_v2_request;
+use crate::membership::convert_v2_request;
 use model::{Command, LogIndex, V2Request};
 
 /// Decodes a raft entry. Returns `None` for a request of etcd's v2 API that has no effect on this state machine.

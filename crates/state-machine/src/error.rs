@@ -21,7 +21,7 @@ pub enum Error {
     Auth(#[from] crate::auth::Error),
     /// Stored members cannot be read.
     #[error("members")]
-    Members(#[from] membership::Error),
+    Members(#[from] crate::membership::Error),
     /// A row of the meta column family is invalid.
     #[error("row {0:?} of the meta column family is corrupt")]
     Meta(&'static str),

@@ -22,6 +22,7 @@ pub mod txn_cost;
 pub mod validate;
 mod write;
 pub mod auth;
+pub mod membership;
 
 pub use alarms::Alarms;
 pub use applied_state::{AppliedState, LeaseKeys};

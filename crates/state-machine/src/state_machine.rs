@@ -13,7 +13,7 @@ use arc_swap::ArcSwap;
 use crate::auth::{AuthStore, Principal, Tokens};
 use bytes::Bytes;
 use lease::{Lessor, rows};
-use membership::{Change, Cluster, Raise, RowFamily, SiteChange, Version};
+use crate::membership::{Change, Cluster, Raise, RowFamily, SiteChange, Version};
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::{
@@ -615,12 +615,12 @@ impl StateMachine {
         Ok(response)
     }
 
-    fn done(&mut self, rows: Vec<membership::Row>) -> Response {
+    fn done(&mut self, rows: Vec<crate::membership::Row>) -> Response {
         self.add_rows(rows);
         Response::Done
     }
 
-    fn add_rows(&mut self, rows: Vec<membership::Row>) {
+    fn add_rows(&mut self, rows: Vec<crate::membership::Row>) {
         let batch = self.writer.batch();
         for row in rows {
             let family = match row.family {

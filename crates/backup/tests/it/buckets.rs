@@ -4,7 +4,7 @@ use crate::database::{Database, back_up_with};
 use state_machine::{Options, StateMachine};
 use state_machine::auth::Tokens;
 use bytes::Bytes;
-use membership::{Change, Member};
+use state_machine::membership::{Change, Member};
 use model::pb::etcdserverpb as pb;
 use model::pb::membershippb;
 use model::{ClusterId, Command, LogIndex, MemberId, Request, Term};

@@ -62,7 +62,7 @@ pub struct Config {
     /// Whether the settings name a quota. Otherwise a replica takes that of its voters.
     pub has_own_quota: bool,
     /// Automatic member replacement, if it is on.
-    pub replacement: Option<membership::ReplacementPolicy>,
+    pub replacement: Option<state_machine::membership::ReplacementPolicy>,
     /// Replace corrupt files with the data of another member.
     pub auto_repair: bool,
     /// Token type: `simple` or `jwt,…`.

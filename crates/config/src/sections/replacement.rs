@@ -2,7 +2,7 @@
 
 use crate::flag::Values;
 use crate::settings::SettingsError;
-use membership::{HEALTH_INTERVAL, ReplacementPolicy};
+use state_machine::membership::{HEALTH_INTERVAL, ReplacementPolicy};
 
 /// Reads the settings. Returns `None` if automatic replacement is off.
 pub fn policy(values: &Values) -> Result<Option<ReplacementPolicy>, SettingsError> {

@@ -7,7 +7,7 @@ use crate::sockets::listeners;
 use anyhow::{Context, anyhow};
 use rpc_client::Client;
 use config::Config;
-use membership::InitialCluster;
+use state_machine::membership::InitialCluster;
 use model::pb::etcdserverpb::AuthRoleListRequest;
 use peer::Connector;
 use std::time::Duration;

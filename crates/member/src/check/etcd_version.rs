@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use backup::BboltReader;
-use membership::Version;
+use state_machine::membership::Version;
 use std::path::Path;
 
 /// Describes the version. Passes a database that cannot be read, because etcd may be writing to it.

@@ -6,7 +6,7 @@ use crate::cluster::peer_urls;
 use anyhow::{Context, bail};
 use config::Config;
 use config::address::texts;
-use membership::{Cluster, InitialCluster};
+use state_machine::membership::{Cluster, InitialCluster};
 use model::MemberId;
 
 pub use config::discover::{RegistryOptions, Source};

@@ -3,7 +3,7 @@
 use crate::sockets::listeners;
 use config::Config;
 use futures::future::join_all;
-use membership::InitialCluster;
+use state_machine::membership::InitialCluster;
 use peer::Prober;
 use startup::Network;
 use std::time::Duration;

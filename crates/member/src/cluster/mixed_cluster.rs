@@ -5,7 +5,7 @@
 
 use anyhow::{Context, bail};
 use config::Config;
-use membership::Version;
+use state_machine::membership::Version;
 use node::{Bootstrap, DataComparison, Handle};
 use peer::{Connector, members_of, version_of};
 use rafthttp::{Peers, SUPPORTED_ETCD, is_supported};

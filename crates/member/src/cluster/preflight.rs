@@ -4,7 +4,7 @@ use super::voter_space::{self, VoterSpace};
 use super::{mixed_cluster, replica};
 use config::Config;
 use config::address::texts;
-use membership::Version;
+use state_machine::membership::Version;
 use model::pb::etcdserverpb::Member;
 use peer::Connector;
 

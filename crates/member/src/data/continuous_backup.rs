@@ -120,7 +120,7 @@ fn open(settings: Option<Backup>) -> anyhow::Result<(Reader, Location)> {
 }
 
 /// Returns the members in the newest state of the backup. Blocks.
-pub fn members(settings: Option<Backup>) -> anyhow::Result<Vec<membership::Member>> {
+pub fn members(settings: Option<Backup>) -> anyhow::Result<Vec<state_machine::membership::Member>> {
     let (reader, _) = open(settings)?;
     restore_cluster::backup_members(&reader).map_err(|error| anyhow::anyhow!("{error}"))
 }

@@ -39,7 +39,7 @@ impl RunningBackup {
     }
 }
 
-pub fn members(_: Option<Backup>) -> Result<Vec<membership::Member>> {
+pub fn members(_: Option<Backup>) -> Result<Vec<state_machine::membership::Member>> {
     bail!(MISSING)
 }
 

@@ -10,7 +10,7 @@ use crate::requests::waiter::RequestResult;
 use crate::state::inner::Parts;
 use crate::state::shared::Shared;
 use state_machine::{ApplyResult, ApplyStats};
-use membership::Cluster;
+use state_machine::membership::Cluster;
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, MemberId, Rejection, Request};
 use mvcc::{LargeRevision, Read, RevisionChanges};
@@ -106,7 +106,7 @@ impl MemberList {
     /// Returns the members in `cluster`. Until this member has applied its own addition, the list includes those given
     /// at bootstrap: a new member must reach the others to receive the log.
     pub fn new(cluster: &Cluster, applied: LogIndex, own: MemberId, initial: &[pb::Member]) -> MemberList {
-        let mut members: Vec<pb::Member> = cluster.listed().map(membership::Member::to_pb).collect();
+        let mut members: Vec<pb::Member> = cluster.listed().map(state_machine::membership::Member::to_pb).collect();
         let is_joining = cluster.member(own).is_none() || applied.0 < initial.len() as u64;
         if is_joining {
             let unknown = initial

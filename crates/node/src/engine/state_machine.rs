@@ -11,7 +11,7 @@ use crate::store::data_dir::DataDir;
 use crate::{AppliedEntry, StopBug};
 use state_machine::Client;
 use bytes::Bytes;
-use membership::{Change, ChangeKind, Raise, SiteChange};
+use state_machine::membership::{Change, ChangeKind, Raise, SiteChange};
 use model::{Command, LogIndex, MemberId, Rejection, Request, Response, Term};
 use raft_engine::{
     AppliedPosition, CommittedEntry, ConfChangeResult, Configuration, EntryRange, MachineError, StateMachine,
@@ -582,7 +582,7 @@ fn kind_of(step: &raft_engine::ConfChangeStep) -> ChangeKind {
     }
 }
 
-fn decode_change(step: &raft_engine::ConfChangeStep, context: &[u8]) -> Result<Change, membership::Error> {
+fn decode_change(step: &raft_engine::ConfChangeStep, context: &[u8]) -> Result<Change, state_machine::membership::Error> {
     Change::decode(kind_of(step), MemberId(step.member), context)
 }
 
@@ -616,7 +616,7 @@ pub(crate) fn encode_step(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use membership::Member;
+    use state_machine::membership::Member;
 
     #[test]
     fn membership_changes_survive_encoding() {

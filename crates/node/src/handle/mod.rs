@@ -16,7 +16,7 @@ use state_machine::Alarms;
 use state_machine::auth::{AuthSnapshot, Tokens};
 use telemetry::traces::TracedRequest;
 use lease::Lessor;
-use membership::Cluster;
+use state_machine::membership::Cluster;
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, LogIndex, MemberId, Term};
 use mvcc::View;

@@ -1,11 +1,11 @@
 //! Automatic member replacement on the leader: observes the members, and carries out the steps that
-//! [`membership::Replacement`] decides.
+//! [`state_machine::membership::Replacement`] decides.
 
 use super::{Handle, WeakHandle};
 use crate::members::changes::new_member;
 use crate::state::role::REPLICA;
 use crate::{Result, SiteBug};
-use membership::{
+use state_machine::membership::{
     Admission, Change, Cluster, HEALTH_INTERVAL, Health, Member, Replacement, ReplacementPolicy,
     ReplacementStep, WaitReason,
 };

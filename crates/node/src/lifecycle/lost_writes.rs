@@ -11,7 +11,7 @@ use crate::engine::state_machine::{encode_change, encode_step};
 use crate::error::fault;
 use crate::state::inner::NodeInner;
 use crate::{Environment, Options};
-use membership::{Change, Member, Raise, next_revision};
+use state_machine::membership::{Change, Member, Raise, next_revision};
 use model::{MemberId, Revision};
 use raft_engine::ConfChange;
 use support::seeded_bugs::seeded_bug;

@@ -17,7 +17,7 @@ use crate::store::data_dir::DataDir;
 use crate::store::held_writes::HeldWrites;
 use crate::{AppliedEntry, Bootstrap, Handle, Options, Resources, Result, jobs, tasks};
 use state_machine::StateMachine;
-use membership::{Change, Member};
+use state_machine::membership::{Change, Member};
 use model::{ClusterId, LogIndex, MemberEvent, MemberId, Term};
 use mvcc::Read;
 use raft_engine::Engine;

@@ -6,7 +6,7 @@ use crate::error::unexpected;
 use crate::jobs::defragment::defragment;
 use crate::state::role::REPLICA;
 use crate::{Caller, Error, Result};
-use membership::{Downgrade, Member, validate_downgrade};
+use state_machine::membership::{Downgrade, Member, validate_downgrade};
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::pb::etcdserverpb::downgrade_request::DowngradeAction;

@@ -1,10 +1,10 @@
-//! Decides whether a new voter must wait for its first contact, and adds it then. `membership/src/pending.rs` has the rules.
+//! Decides whether a new voter must wait for its first contact, and adds it then. `state-machine/src/membership/pending.rs` has the rules.
 
 use super::{MemberState, Members};
 use crate::capabilities::{Capability, first_without};
 use crate::engine::state_machine::encode_change;
 use crate::state::core::Core;
-use membership::{Change, Cluster, Member};
+use state_machine::membership::{Change, Cluster, Member};
 use model::MemberId;
 use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;

@@ -48,7 +48,7 @@ pub trait Peers: Send + Sync + 'static {
     fn member_ids(
         &self,
         cluster: ClusterId,
-        member: &membership::Member,
+        member: &state_machine::membership::Member,
     ) -> BoxFuture<Option<Vec<MemberId>>> {
         let _ = (cluster, member);
         Box::pin(std::future::ready(None))

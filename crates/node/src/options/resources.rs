@@ -84,7 +84,7 @@ impl Bootstrap {
     /// Returns the bootstrap that a start has decided on.
     pub fn of(started: &startup::Started) -> Bootstrap {
         let (member, cluster) = (started.identity.member, started.identity.cluster);
-        let members = started.members.iter().map(membership::Member::to_pb).collect();
+        let members = started.members.iter().map(state_machine::membership::Member::to_pb).collect();
         match started.is_joining {
             true => Bootstrap::Join {
                 member,

@@ -124,7 +124,7 @@ async fn compare_until_equal(node: &NodeInner) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use membership::{Change, Cluster, Member};
+    use state_machine::membership::{Change, Cluster, Member};
     use model::ClusterId;
 
     /// Returns the list of a member with this limit after three voters and some learners were added.

@@ -2,7 +2,7 @@
 //! upgraded, and lowered during a downgrade.
 
 use crate::state::inner::NodeInner;
-use membership::{Cluster, Downgrade, Version, decide_cluster_version, version_in_cluster};
+use state_machine::membership::{Cluster, Downgrade, Version, decide_cluster_version, version_in_cluster};
 use model::Request;
 use model::pb::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use std::sync::Arc;

@@ -158,7 +158,7 @@ pub(crate) fn respond(
         }
         "/downgrade/enabled" => {
             let is_enabled =
-                node.is_some_and(|node| node.cluster().downgrade() != membership::Downgrade::Off);
+                node.is_some_and(|node| node.cluster().downgrade() != state_machine::membership::Downgrade::Off);
             text(StatusCode::OK, is_enabled.to_string())
         }
         _ => text(StatusCode::NOT_FOUND, "404 page not found\n"),

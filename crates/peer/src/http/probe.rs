@@ -7,7 +7,7 @@ use crate::identity::{CLUSTER, MEMBER, URLS};
 use crate::proof::wire::PROOF;
 use crate::{Authenticator, Connector, Error, nonce_of};
 use bytes::Bytes;
-use membership::Member;
+use state_machine::membership::Member;
 use startup::{Answer, Caller, Network, Profile};
 use std::sync::{Arc, OnceLock};
 

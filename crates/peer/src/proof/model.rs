@@ -6,7 +6,7 @@ use super::trust::{Fetched, Greeting, Introduction, Stored, Trust};
 use super::wire::{Answer, Network};
 use super::{Authenticator, Callee, Claim, Demand, ProofBug, Roster, Successors};
 use crate::{ClusterMembers, Error};
-use membership::{Cluster, Member};
+use state_machine::membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};

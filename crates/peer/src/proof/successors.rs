@@ -4,7 +4,7 @@
 //! may have to ask again afterward, perhaps another leader. So every member remembers whom it has seen in such a place.
 
 use super::bugs::ProofBug;
-use membership::Cluster;
+use state_machine::membership::Cluster;
 use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 

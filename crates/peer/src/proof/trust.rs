@@ -2,7 +2,7 @@
 
 use super::bugs::ProofBug;
 use super::keys::{PublicKey, SecretKey, Signature, Statement};
-use membership::{Cluster, Member};
+use state_machine::membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
 use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};

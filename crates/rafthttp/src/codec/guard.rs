@@ -6,7 +6,7 @@
 
 use super::message::{Entry, Message, kind};
 use bytes::Bytes;
-use membership::{Change, ChangeKind, Version, check_urls, convert_v2_request};
+use state_machine::membership::{Change, ChangeKind, Version, check_urls, convert_v2_request};
 use model::pb::etcdserverpb::RequestHeader;
 use model::{MemberId, V2Request};
 use prost::Message as _;

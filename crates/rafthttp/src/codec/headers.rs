@@ -3,7 +3,7 @@
 use http::header::HOST;
 use http::request::Builder;
 use http::{HeaderMap, HeaderName, HeaderValue};
-use membership::{Version, check_urls};
+use state_machine::membership::{Version, check_urls};
 use model::MemberId;
 use peer::Identity;
 use url::Url;

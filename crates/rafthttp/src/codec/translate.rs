@@ -4,7 +4,7 @@ use super::guard::{self, Reason};
 use super::message::{Message, kind};
 use super::read_context::{ReadContexts, extract};
 use bytes::Bytes;
-use membership::Version;
+use state_machine::membership::Version;
 
 /// Returns a message from etcd as the raft engine accepts it, `None` if it has no meaning here, or the reason why it is
 /// invalid.

@@ -232,7 +232,7 @@ fn recorded_streams_of_etcd_are_decoded_and_encoded_again() {
         for message in &messages {
             raft_engine::PeerMessage::decode(message.encoded().clone()).unwrap();
             assert_eq!(
-                rafthttp::guard::check(message, membership::Version::new(3, 7)),
+                rafthttp::guard::check(message, state_machine::membership::Version::new(3, 7)),
                 Ok(())
             );
             assert_eq!((message.from, message.to, message.term), (from, to, 2));

@@ -1,7 +1,7 @@
 //! Tests that messages which stop an etcd are never sent.
 
 use crate::util::{entry, message, request};
-use membership::{Change, Member, Version};
+use state_machine::membership::{Change, Member, Version};
 use model::{Command, MemberId, Request};
 use raft_engine::wire::{put_bytes, put_number};
 use rafthttp::guard::check;
@@ -25,10 +25,10 @@ fn request_of(number: u32, value: &[u8]) -> Vec<u8> {
 
 fn conf_change(change: &Change) -> Vec<u8> {
     let kind = match change.kind() {
-        membership::ChangeKind::AddVoter => 0,
-        membership::ChangeKind::Remove => 1,
-        membership::ChangeKind::Update => 2,
-        membership::ChangeKind::AddLearner => 3,
+        state_machine::membership::ChangeKind::AddVoter => 0,
+        state_machine::membership::ChangeKind::Remove => 1,
+        state_machine::membership::ChangeKind::Update => 2,
+        state_machine::membership::ChangeKind::AddLearner => 3,
     };
     let mut out = Vec::new();
     put_number(&mut out, 1, 77);

@@ -1,7 +1,7 @@
 //! Tests of the headers that identify members.
 
 use http::{HeaderMap, Request};
-use membership::Version;
+use state_machine::membership::Version;
 use model::{ClusterId, MemberId};
 use peer::Identity;
 use rafthttp::headers::{check, is_addressed_to, sign};

@@ -124,7 +124,7 @@ fn the_v2_store_contains_all_members() {
             ..Default::default()
         },
     ];
-    let store = membership::v2_store(&members, &[MemberId(3)], "3.7.0", 9);
+    let store = state_machine::membership::v2_store(&members, &[MemberId(3)], "3.7.0", 9);
     let store: serde_json::Value = serde_json::from_slice(&store).unwrap();
     let cluster = &store["Root"]["Children"]["0"]["Children"];
     let member = &cluster["members"]["Children"]["1f"]["Children"];

@@ -4,7 +4,7 @@
 mod model;
 
 use archive::{Catalog, Timeline};
-use membership::next_revision::{MARGIN, after_restore_on_start};
+use state_machine::membership::next_revision::{MARGIN, after_restore_on_start};
 use std::collections::BTreeSet;
 
 /// Returns the number to add to `revision`, which is the end of the timeline `restored`.

@@ -3,7 +3,7 @@
 
 use super::revision_bump;
 use archive::{Object, SnapshotName, Timeline};
-use membership::next_revision::{RevisionBug, after_promotion, after_restore};
+use state_machine::membership::next_revision::{RevisionBug, after_promotion, after_restore};
 use support::SplitMix64;
 
 struct World {

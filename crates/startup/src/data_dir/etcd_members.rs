@@ -16,7 +16,7 @@ use crate::data_dir::log::membership_change;
 use crate::files::Result;
 use crate::files::error::fail;
 use crate::history::unnamed;
-use membership::{Change, Cluster, Member, Version};
+use state_machine::membership::{Change, Cluster, Member, Version};
 use model::{LogIndex, MemberId, Request};
 use raft_engine::Configuration;
 use support::seeded_bugs::seeded_bug;

@@ -13,7 +13,7 @@ use crate::files::error::{At, fail};
 use crate::files::{Error, Layout, Result};
 use state_machine::ConsistentIndex;
 use backup::{BboltReader, Restored, SnapFile, snap_file_name};
-use membership::{Cluster, Version};
+use state_machine::membership::{Cluster, Version};
 use model::{ClusterId, LogIndex, Term};
 use raft_engine::Configuration;
 use support::seeded_bugs::seeded_bug;

@@ -3,7 +3,7 @@
 use crate::data_dir::Identity;
 use crate::files::error::{At, fail, unreadable_log};
 use crate::files::{Error, Result};
-use membership::{Change, ChangeKind};
+use state_machine::membership::{Change, ChangeKind};
 use model::{ClusterId, MemberId};
 use raft_engine::ConfChange;
 use std::path::Path;

@@ -5,7 +5,7 @@ use crate::files::error::At;
 use crate::files::{Error, Result};
 use state_machine::ConsistentIndex;
 use backup::{BboltReader, Restored};
-use membership::{Change, Cluster, RowFamily};
+use state_machine::membership::{Change, Cluster, RowFamily};
 use model::{LogIndex, MemberId, Revision, Term};
 use mvcc::Read;
 use raft_engine::consensus::{HardState, bootstrap_entries};

@@ -16,7 +16,7 @@ use crate::files::layout::Layout;
 use crate::files::{Disk, Result};
 use state_machine::ConsistentIndex;
 use backup::{BboltReader, Steps};
-use membership::{Member, Version};
+use state_machine::membership::{Member, Version};
 use model::{LogIndex, Request, Revision};
 use raft_engine::consensus::HardState;
 use support::seeded_bugs::seeded_bug;
@@ -163,7 +163,7 @@ fn write_snapshot(
 
     let members: Vec<_> = store.cluster.members().map(Member::to_pb).collect();
     let removed: Vec<_> = store.cluster.removed().collect();
-    let v2_store = membership::v2_store(&members, &removed, &version.to_string(), source.applied.0.0);
+    let v2_store = state_machine::membership::v2_store(&members, &removed, &version.to_string(), source.applied.0.0);
     let (name, contents) = backup::snap_file(&source, v2_store);
     disk.replace_file(&layout.snap().join(name), &contents)?;
     Ok(database)

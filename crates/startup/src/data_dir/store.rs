@@ -4,7 +4,7 @@ use crate::data_dir::voters::configuration_of;
 use crate::files::error::{At, REJOIN, fail};
 use crate::files::{Disk, Error, Layout, Result};
 use state_machine::ConsistentIndex;
-use membership::Cluster;
+use state_machine::membership::Cluster;
 use model::ClusterId;
 use raft_engine::Configuration;
 use std::path::{Path, PathBuf};

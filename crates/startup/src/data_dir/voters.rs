@@ -5,7 +5,7 @@ use crate::data_dir::etcd_members::Membership;
 use crate::data_dir::log::{Log, membership_change};
 use crate::files::Result;
 use crate::files::error::fail;
-use membership::Member;
+use state_machine::membership::Member;
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, MemberId};
 use raft_engine::Configuration;

@@ -4,7 +4,7 @@
 //! entries of the settings must fit, unless they have only one for another member.
 
 use crate::founding::Record;
-use membership::{Cluster, InitialCluster, member_id};
+use state_machine::membership::{Cluster, InitialCluster, member_id};
 use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {

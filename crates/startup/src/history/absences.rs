@@ -15,7 +15,7 @@
 //!   Both sides then keep running and report the conflict.
 
 use crate::AuthorityBug;
-use membership::Member;
+use state_machine::membership::Member;
 use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

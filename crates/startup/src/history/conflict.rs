@@ -14,7 +14,7 @@ use super::profile::{Origin, Profile, overlap};
 use super::promotion;
 use crate::founding::{Stage, is_outvoted};
 use crate::{AuthorityBug, StartBug, YieldBug};
-use membership::Member;
+use state_machine::membership::Member;
 use support::seeded_bugs::seeded_bug;
 
 /// The reason why a member must stop. Each has the peer URLs of the other side.

@@ -9,7 +9,7 @@ use crate::files::{Disk, Layout, Result};
 use crate::founding::Stage;
 use crate::settings::ForceRequest;
 use lineage::Lineage;
-use membership::Member;
+use state_machine::membership::Member;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -4,7 +4,7 @@
 //! uses its machine for something new. No running member stops because of them.
 
 use super::profile::{Profile, overlap};
-use membership::Member;
+use state_machine::membership::Member;
 use std::time::Duration;
 
 /// Time for which a cluster that has fallen silent holds its own machines back. Its last member may be rebooting.

@@ -7,7 +7,7 @@ use super::*;
 use crate::NodeView;
 use crate::founding::{FoundingId, Quorum, Record, Stage, Start};
 use lineage::Branch;
-use membership::{Cluster, Member};
+use state_machine::membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use super::file::{Descent, History};
 use crate::founding::{self, Record, Stage, Status};
 use crate::{Caller, StartBug};
 use lineage::Lineage;
-use membership::Member;
+use state_machine::membership::Member;
 use model::MemberId;
 use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use super::absences::{Absences, Finding};
 use super::profile::Profile;
 use crate::AuthorityBug;
 use crate::founding::Stage;
-use membership::Member;
+use state_machine::membership::Member;
 use model::MemberId;
 use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};

@@ -10,7 +10,7 @@ use crate::history::{
 };
 use crate::startup_state::CALLERS_MAX;
 use crate::{Answer, AuthorityBug, Caller, Initial, Restored, Settings};
-use membership::Member;
+use state_machine::membership::Member;
 use model::MemberId;
 use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};

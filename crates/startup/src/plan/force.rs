@@ -8,7 +8,7 @@ use super::{Entry, Step, Stored};
 use crate::files::error::REJOIN;
 use crate::history::{Profile, overlap, refuses_force};
 use crate::{Refusal, Settings};
-use membership::Member;
+use state_machine::membership::Member;
 use support::seeded_bugs::seeded_bug;
 
 /// The way to force a member whose flag is spent.

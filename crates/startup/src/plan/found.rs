@@ -8,7 +8,7 @@ use crate::Refusal;
 use crate::data_dir::NewMember;
 use crate::history::overlap;
 use crate::{Answer, Initial, Restored, Settings, StartBug};
-use membership::{Cluster, Member, member_id};
+use state_machine::membership::{Cluster, Member, member_id};
 use model::ClusterId;
 use support::seeded_bugs::seeded_bug;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 
 use super::Facts;
 use crate::Settings;
-use membership::Member;
+use state_machine::membership::Member;
 use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 

@@ -7,7 +7,7 @@ use crate::data_dir::NewMember;
 use crate::founding::{Candidate, EMPTY_REVISION, Seeds, Stage};
 use crate::history::{Origin, Profile, overlap, token_digest};
 use crate::{Initial, Settings, StartBug};
-use membership::{Cluster, Member};
+use state_machine::membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
 use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;

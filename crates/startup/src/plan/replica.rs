@@ -4,7 +4,7 @@ use super::Step;
 use crate::Refusal;
 use crate::history::Profile;
 use crate::{NewReplica, Settings};
-use membership::Member;
+use state_machine::membership::Member;
 
 /// The reason why it waits while no member responds.
 pub(super) const NO_CLUSTER: &str = "a replica cannot bootstrap a cluster, and no member of --initial-cluster responds; start the voters, or correct their URLs. With TLS, `quorate check` tries the certificates";

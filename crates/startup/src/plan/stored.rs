@@ -7,7 +7,7 @@ use crate::files::error::REJOIN;
 use crate::history::promotion::can_follow;
 use crate::history::{Conflict, Profile, judge, keep_command};
 use crate::{Answer, Settings};
-use membership::Member;
+use state_machine::membership::Member;
 
 pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Step {
     let own = &stored.profile;

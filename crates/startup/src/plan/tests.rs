@@ -5,7 +5,7 @@ use super::*;
 use crate::founding::{FoundingId, Record, Start};
 use crate::history::{History, Profile};
 use crate::{Answer, Caller, Initial, Restored};
-use membership::{Cluster, InitialCluster, Member};
+use state_machine::membership::{Cluster, InitialCluster, Member};
 use model::ClusterId;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -419,7 +419,7 @@ fn empty_members_join_a_member_that_was_restored_alone() {
             members: members(flags, "bxy"),
             ..History::default()
         };
-        let own = membership::member_id(&[url("b")], "", None);
+        let own = state_machine::membership::member_id(&[url("b")], "", None);
         let record = Record::at_start(None, (9, own.0), Start::Force(FoundingId(2)), 3);
         let mut other = Profile::of_files(record, &history, 4, &[url("b")]);
         let details = other.details.as_mut().unwrap();

@@ -20,7 +20,7 @@ use crate::{
 };
 use force_request::ForceState;
 use futures::future::join_all;
-use membership::Member;
+use state_machine::membership::Member;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

@@ -10,7 +10,7 @@
 use crate::Settings;
 use crate::founding::Quorum;
 use crate::history::{History, Origin, overlap};
-use membership::Cluster;
+use state_machine::membership::Cluster;
 use support::seeded_bugs::seeded_bug;
 use support::Unsafe;
 

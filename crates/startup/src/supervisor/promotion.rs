@@ -12,7 +12,7 @@ use crate::history::promotion::has_quorum;
 use crate::history::{Profile, Promotion, overlap};
 use crate::{Answer, Error, Node};
 use futures::future::{BoxFuture, join_all};
-use membership::Member;
+use state_machine::membership::Member;
 use model::{MemberId, Revision};
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,3 +7,4 @@ mod scripts;
 mod show;
 mod txn_cost;
 mod auth;
+mod membership;

@@ -4,7 +4,7 @@ use crate::Replica;
 use state_machine::validate;
 use bytes::Bytes;
 use differential::{ApiVersion, Step, generate};
-use membership::{Change, ChangeKind, Member};
+use state_machine::membership::{Change, ChangeKind, Member};
 use model::pb::authpb::Permission;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::pb::membershippb::{

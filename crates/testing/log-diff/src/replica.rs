@@ -4,7 +4,7 @@ use crate::etcd_log;
 use state_machine::{Client, StateMachine};
 use state_machine::auth::Tokens;
 use bytes::Bytes;
-use membership::{Change, ChangeKind};
+use state_machine::membership::{Change, ChangeKind};
 use model::{ClusterId, LogIndex, MemberId, Request, Revision, Term};
 use mvcc::{HashKv, Progress};
 use raft_engine::{ConfChange, Configuration};

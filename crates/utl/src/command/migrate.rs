@@ -6,7 +6,7 @@ use crate::directory::{Directory, open_database, replace_database};
 use crate::{Result, log};
 use ctl::Failure;
 use ctl::print::Summary;
-use membership::Version;
+use state_machine::membership::Version;
 use serde_json::json;
 use std::path::Path;
 use std::time::Duration;

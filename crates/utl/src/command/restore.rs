@@ -8,7 +8,7 @@ use crate::{Result, log, progress, source};
 use backup::{BboltReader, Progress, Restored};
 use ctl::Failure;
 use ctl::print::Summary;
-use membership::{Cluster, InitialCluster, check_urls};
+use state_machine::membership::{Cluster, InitialCluster, check_urls};
 use restore::Replay;
 use serde_json::json;
 use startup::data_dir::NextRevision;
@@ -202,9 +202,9 @@ fn open_checked(
 }
 
 /// Converts an error to etcdutl's message, which does not begin with the kind of error.
-fn to_failure(error: membership::Error) -> Failure {
+fn to_failure(error: state_machine::membership::Error) -> Failure {
     match error {
-        membership::Error::BadInitialCluster(reason) => Failure::error(reason),
+        state_machine::membership::Error::BadInitialCluster(reason) => Failure::error(reason),
         error => Failure::error(error),
     }
 }

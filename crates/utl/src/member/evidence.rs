@@ -9,7 +9,7 @@ use super::voters::Recorded;
 use crate::backup_cli::Source;
 use crate::{Result, log, progress, source};
 use ctl::Failure;
-use membership::next_revision;
+use state_machine::membership::next_revision;
 use model::ClusterId;
 use std::path::PathBuf;
 use std::time::Duration;

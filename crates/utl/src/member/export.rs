@@ -7,7 +7,7 @@ use super::swap::{Dirs, create_dir};
 use crate::{Result, progress};
 use ctl::Failure;
 use ctl::print::Summary;
-use membership::Version;
+use state_machine::membership::Version;
 use serde_json::json;
 use std::fs::{self, File};
 use std::os::unix::fs::OpenOptionsExt;

@@ -13,7 +13,7 @@ use crate::{Result, cli, log, progress, source};
 use backup::{BboltReader, Restored};
 use ctl::Failure;
 use ctl::print::Summary;
-use membership::{Cluster, InitialCluster};
+use state_machine::membership::{Cluster, InitialCluster};
 use serde_json::json;
 use startup::data_dir::{NewMember, NextRevision};
 use std::fs;

@@ -9,7 +9,7 @@ use crate::{Result, progress, shadow};
 use state_machine::{Client, StateMachine};
 use backup::BboltReader;
 use ctl::Failure;
-use membership::{Change, ChangeKind, Raise, SiteChange};
+use state_machine::membership::{Change, ChangeKind, Raise, SiteChange};
 use model::{ClusterId, LogIndex, MemberId, Term};
 use std::path::Path;
 use std::sync::Arc;

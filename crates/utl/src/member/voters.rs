@@ -3,7 +3,7 @@
 //! A running member ignores its `initial-cluster`, so that setting is often older than the data. But after a disaster, or
 //! for a copy on other machines, it is newer. A listed machine is therefore left out only with proof that it was retired.
 
-use membership::{Cluster, InitialCluster, Member, member_id};
+use state_machine::membership::{Cluster, InitialCluster, Member, member_id};
 use model::MemberId;
 use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
@@ -129,7 +129,7 @@ pub(super) fn current(listed: &Listed<'_>, recorded: &Recorded) -> InitialCluste
 #[cfg(test)]
 mod tests {
     use super::*;
-    use membership::Change;
+    use state_machine::membership::Change;
 
     /// An operator who knows which machines should vote, and the settings on the machine `m0`.
     struct World {

@@ -5,7 +5,7 @@ use anyhow::{Context, bail};
 use rpc_client::{Client, Tls};
 use config::Config;
 use rpc_client::discovery::{DiscoveryClient, Resolver};
-use membership::{Cluster, InitialCluster};
+use state_machine::membership::{Cluster, InitialCluster};
 use tracing::{info, warn};
 
 async fn connect(options: &RegistryOptions) -> Result<Client, rpc_client::Error> {
@@ -127,7 +127,7 @@ fn joined(
 /// Returns the ID and the entry with which this member registers.
 fn registration(config: &Config, advertised: &[String], token: &str) -> anyhow::Result<(String, String)> {
     let own = InitialCluster {
-        members: [(config.name.clone(), membership::check_urls(advertised)?)].into(),
+        members: [(config.name.clone(), state_machine::membership::check_urls(advertised)?)].into(),
     };
     let cluster = Cluster::bootstrap(&own, token)?;
     let member = cluster

@@ -8,7 +8,7 @@
 //! these entries like any others, so they need no snapshot.
 
 use crate::SiteBug;
-use membership::{Change, Cluster, Member, Raise, SiteChange};
+use state_machine::membership::{Change, Cluster, Member, Raise, SiteChange};
 use model::MemberId;
 use prost::Message;
 use raft_engine::ChangeKind;

@@ -53,9 +53,9 @@ fn replay(first: &Cluster, entries: &[wal::Entry]) -> Cluster {
     {
         let change = ConfChange::decode(entry.data.clone()).unwrap();
         let kind = match change.kind {
-            ADD_VOTER => membership::ChangeKind::AddVoter,
-            REMOVE => membership::ChangeKind::Remove,
-            _ => membership::ChangeKind::AddLearner,
+            ADD_VOTER => state_machine::membership::ChangeKind::AddVoter,
+            REMOVE => state_machine::membership::ChangeKind::Remove,
+            _ => state_machine::membership::ChangeKind::AddLearner,
         };
         let change = Change::decode(kind, MemberId(change.member), &change.context).unwrap();
         let _ = cluster.apply(&change, None);

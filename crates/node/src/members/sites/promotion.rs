@@ -98,7 +98,7 @@ impl Members<'_> {
             return refused(model::sentences::cannot_follow(&name(&cluster, *id)));
         }
         let now_ms = self.node.clock.time_of_day().as_millis() as u64;
-        let revision = Revision(membership::next_revision::after_promotion(
+        let revision = Revision(state_machine::membership::next_revision::after_promotion(
             self.node.header().revision,
             now_ms,
         ));

@@ -16,7 +16,7 @@ use super::rivals::{Kept, Rivals};
 use super::witness::{RoundTrip, Witness};
 use crate::founding::{Founder, LISTEN_TIME, Quorum, Stage, View};
 use crate::{NodeView, PromotionBug};
-use membership::Member;
+use state_machine::membership::Member;
 use model::MemberId;
 use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
@@ -484,7 +484,7 @@ mod tests {
     use super::*;
     use crate::founding::{FoundingId, Record, Start};
     use crate::history::unnamed;
-    use membership::Cluster;
+    use state_machine::membership::Cluster;
     use model::ClusterId;
 
     /// Returns a member of the cluster with the IDs up to `size`. Each ID has the same address in every cluster.

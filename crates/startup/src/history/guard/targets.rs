@@ -2,7 +2,7 @@
 
 use super::Guard;
 use crate::history::{overlap, unnamed};
-use membership::Member;
+use state_machine::membership::Member;
 use model::MemberId;
 
 /// Time after a choice for which the members of the dropped history are called.

@@ -2,7 +2,7 @@
 
 use state_machine::StateMachine;
 use bytes::Bytes;
-use membership::{Change, ChangeKind, Cluster, Member, Version};
+use state_machine::membership::{Change, ChangeKind, Cluster, Member, Version};
 use model::pb::etcdserverpb::PutRequest;
 use model::pb::membershippb::ClusterVersionSetRequest;
 use model::{ClusterId, Command, KeyRange, MemberId, Request};

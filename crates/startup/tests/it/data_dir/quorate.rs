@@ -3,7 +3,7 @@
 use super::machine::{ConfChange, IDENTITY, Machine, Payload, state_machine};
 use state_machine::{Client, StateMachine};
 use bytes::Bytes;
-use membership::{Change, ChangeKind, Version};
+use state_machine::membership::{Change, ChangeKind, Version};
 use model::{Command, LogIndex, MemberId, Term};
 use prost::Message;
 use raft_engine::Configuration;

@@ -1,6 +1,6 @@
 //! Settings of an empty member, with and without a wrong URL.
 
-use membership::{Change, Cluster, InitialCluster, Member};
+use state_machine::membership::{Change, Cluster, InitialCluster, Member};
 use startup::founding::{Candidate, FoundingId, Record, SeedBug, Seeds, Start};
 
 const TOKEN: &str = "etcd-cluster";

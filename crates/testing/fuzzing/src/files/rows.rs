@@ -3,7 +3,7 @@
 use crate::wire::Input;
 use bytes::Bytes;
 use lease::Lessor;
-use membership::{Cluster, RowFamily};
+use state_machine::membership::{Cluster, RowFamily};
 use model::ClusterId;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;

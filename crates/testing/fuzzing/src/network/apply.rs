@@ -38,13 +38,13 @@ pub(crate) fn run(data: &[u8]) -> bool {
                     break;
                 };
                 let kind = [
-                    membership::ChangeKind::AddVoter,
-                    membership::ChangeKind::AddLearner,
-                    membership::ChangeKind::Remove,
-                    membership::ChangeKind::Update,
+                    state_machine::membership::ChangeKind::AddVoter,
+                    state_machine::membership::ChangeKind::AddLearner,
+                    state_machine::membership::ChangeKind::Remove,
+                    state_machine::membership::ChangeKind::Update,
                 ][usize::from(kind) % 4];
                 let member = MemberId(u64::from(step / 16));
-                if let Ok(change) = membership::Change::decode(kind, member, context) {
+                if let Ok(change) = state_machine::membership::Change::decode(kind, member, context) {
                     index += 1;
                     machine
                         .change_members(LogIndex(index), Term(1), &change, Bytes::new())

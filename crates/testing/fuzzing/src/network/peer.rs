@@ -52,12 +52,12 @@ fn change(kind: u8, body: Bytes) -> bool {
     }
     for step in &change.steps {
         let kind = match step.kind {
-            raft_engine::ChangeKind::AddVoter => membership::ChangeKind::AddVoter,
-            raft_engine::ChangeKind::AddLearner => membership::ChangeKind::AddLearner,
-            raft_engine::ChangeKind::Remove => membership::ChangeKind::Remove,
-            raft_engine::ChangeKind::Update => membership::ChangeKind::Update,
+            raft_engine::ChangeKind::AddVoter => state_machine::membership::ChangeKind::AddVoter,
+            raft_engine::ChangeKind::AddLearner => state_machine::membership::ChangeKind::AddLearner,
+            raft_engine::ChangeKind::Remove => state_machine::membership::ChangeKind::Remove,
+            raft_engine::ChangeKind::Update => state_machine::membership::ChangeKind::Update,
         };
-        let _ = membership::Change::decode(kind, model::MemberId(step.member), &change.context);
+        let _ = state_machine::membership::Change::decode(kind, model::MemberId(step.member), &change.context);
     }
     true
 }

@@ -1,7 +1,7 @@
 //! Data from members that run etcd: both streams, snapshots, and translated messages.
 
 use bytes::{Bytes, BytesMut};
-use membership::Version;
+use state_machine::membership::Version;
 use raft_engine::PeerMessage;
 use rafthttp::message::Message;
 use rafthttp::read_context::ReadContexts;

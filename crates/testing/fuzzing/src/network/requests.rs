@@ -26,12 +26,12 @@ pub(crate) fn run(data: &[u8]) -> bool {
         6 => check::<pb::AuthRoleGrantPermissionRequest>(body, |_| true),
         7 => check::<pb::AuthUserAddRequest>(body, |_| true),
         8 => check::<pb::MemberAddRequest>(body, |request| {
-            membership::Member::new("", &request.peer_urls, "", Some(1), request.is_learner).is_ok()
+            state_machine::membership::Member::new("", &request.peer_urls, "", Some(1), request.is_learner).is_ok()
         }),
         9 => check::<pb::AlarmRequest>(body, |_| true),
         10 => check::<pb::CompactionRequest>(body, |_| true),
         11 => check::<pb::DowngradeRequest>(body, |request| {
-            request.version.parse::<membership::Version>().is_ok()
+            request.version.parse::<state_machine::membership::Version>().is_ok()
         }),
         _ => entry(body),
     }

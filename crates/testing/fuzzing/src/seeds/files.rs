@@ -17,12 +17,12 @@ fn machine() -> (Arc<MemoryBackend>, StateMachine) {
     let backend = Arc::new(MemoryBackend::new());
     let mut machine =
         StateMachine::open(backend.clone(), crate::files::store::options()).expect("an empty store opens");
-    let initial = membership::InitialCluster::parse("one=http://10.0.0.1:2380").expect("a sound list");
-    let cluster = membership::Cluster::bootstrap(&initial, "token").expect("a sound list");
+    let initial = state_machine::membership::InitialCluster::parse("one=http://10.0.0.1:2380").expect("a sound list");
+    let cluster = state_machine::membership::Cluster::bootstrap(&initial, "token").expect("a sound list");
     let mut index = 0;
     for member in cluster.members() {
         index += 1;
-        let change = membership::Change::Add(member.clone());
+        let change = state_machine::membership::Change::Add(member.clone());
         let added = machine.change_members(LogIndex(index), Term(1), &change, Default::default());
         added.expect("applied without an error").expect("a first member");
     }
@@ -87,7 +87,7 @@ pub(super) fn rows() -> Seeds {
     let cluster: Vec<u8> = {
         let mut out = rows(2, &[ColumnFamily::Members]);
         for (key, value) in family_rows(&backend, ColumnFamily::Meta) {
-            if key.starts_with(membership::Cluster::META_PREFIX) {
+            if key.starts_with(state_machine::membership::Cluster::META_PREFIX) {
                 put_piece(&mut out, &key);
                 put_piece(&mut out, &value);
             }

@@ -12,7 +12,7 @@ pub(crate) fn run(data: &[u8]) -> bool {
         return false;
     };
     match kind % 16 {
-        0 => membership::InitialCluster::parse(text).is_ok(),
+        0 => state_machine::membership::InitialCluster::parse(text).is_ok(),
         1 => normalized_url(text),
         2 => version(text),
         3 => Address::parse(text)
@@ -41,16 +41,16 @@ fn protocol(text: &str) -> bool {
 
 /// Checks that normalizing a URL again does not change it.
 fn normalized_url(text: &str) -> bool {
-    let Ok(normalized_url) = membership::check_url(text) else {
+    let Ok(normalized_url) = state_machine::membership::check_url(text) else {
         return false;
     };
-    let again = membership::check_url(&normalized_url);
+    let again = state_machine::membership::check_url(&normalized_url);
     assert_eq!(again.as_deref(), Ok(&normalized_url[..]), "of {text:?}");
     true
 }
 
 fn version(text: &str) -> bool {
-    let Ok(version) = text.parse::<membership::Version>() else {
+    let Ok(version) = text.parse::<state_machine::membership::Version>() else {
         return false;
     };
     assert_eq!(version.to_string().parse().ok(), Some(version), "of {text:?}");

@@ -5,7 +5,7 @@ use crate::oracle::text;
 use crate::world::time::SkewedClock;
 use archive::{Archive, Key, Location, MemoryDestination, Reader, Target, Uploader};
 use archive_source::{DestinationMarks, NodeSource};
-use membership::Member;
+use state_machine::membership::Member;
 use node::{Environment, Handle};
 use startup::Restored;
 use startup::data_dir::{NewMember, Staging, StoreOpener};

@@ -5,7 +5,7 @@ use super::volume::SEGMENT_BYTES;
 use crate::host::crashes::Crashes;
 use crate::world::time::SkewedClock;
 use async_trait::async_trait;
-use membership::{Cluster, InitialCluster, Member};
+use state_machine::membership::{Cluster, InitialCluster, Member};
 use model::{ClusterId, MemberId};
 use node::Environment as _;
 use parking_lot::Mutex;

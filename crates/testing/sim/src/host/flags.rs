@@ -1,7 +1,7 @@
 //! The flags of a member.
 
 use super::backup::Backup;
-use membership::{Cluster, InitialCluster};
+use state_machine::membership::{Cluster, InitialCluster};
 use startup::data_dir::NewMember;
 
 /// The settings of a member that an operator writes.

@@ -19,7 +19,7 @@ use crate::world::rng::Rng;
 use crate::world::time::{Nanos, SkewedClock};
 use crate::world::transport::Outbox;
 use archive::Archive;
-use membership::ReplacementPolicy;
+use state_machine::membership::ReplacementPolicy;
 use node::{Bootstrap, Handle, MemberReplacer};
 use parking_lot::Mutex;
 use startup::{Error, Fault, Settings, Started, StartupState};

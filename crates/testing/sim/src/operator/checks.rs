@@ -55,7 +55,7 @@ pub struct Checks {
     /// Time since which two hosts with diverged histories have shared an address without both reporting it.
     conflicts: BTreeMap<(usize, usize), Nanos>,
     /// The members that the backup named when the process of a host restored it.
-    restored: [Option<Vec<membership::Member>>; HOSTS],
+    restored: [Option<Vec<state_machine::membership::Member>>; HOSTS],
     /// The applied index at which the state of each host was last read.
     read_at: [u64; HOSTS],
 }
@@ -308,7 +308,7 @@ impl Operator<'_> {
     }
 
     /// Returns the member that `host` lists at the address of `other`.
-    pub(super) fn listed(&self, host: usize, other: usize) -> Option<membership::Member> {
+    pub(super) fn listed(&self, host: usize, other: usize) -> Option<state_machine::membership::Member> {
         let cluster = self.sim.hosts[host].node()?.cluster();
         cluster
             .listed()
@@ -410,7 +410,7 @@ impl Operator<'_> {
             if !has_served(first) || !has_served(second) || mine.is_subset(theirs) || theirs.is_subset(mine) {
                 continue;
             }
-            let is_peer = |it: &membership::Member| Some(it.id) != first.node().map(Handle::member_id);
+            let is_peer = |it: &state_machine::membership::Member| Some(it.id) != first.node().map(Handle::member_id);
             let has_address = self.listed(one, other).filter(is_peer).is_some();
             let are_siblings =
                 first.volume.forced_from.is_some() && first.volume.forced_from == second.volume.forced_from;

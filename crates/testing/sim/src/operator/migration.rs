@@ -16,7 +16,7 @@ use crate::oracle::text;
 use crate::world::time::SECOND;
 use state_machine::ConsistentIndex;
 use backup::BboltReader;
-use membership::{Cluster, Member};
+use state_machine::membership::{Cluster, Member};
 use model::{ClusterId, LogIndex, MemberId, Term};
 use node::Handle;
 use startup::data_dir::{DataDir, Options};

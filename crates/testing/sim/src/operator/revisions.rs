@@ -4,7 +4,7 @@ use super::steps::Operator;
 use crate::host::VOTERS;
 use crate::oracle::Check;
 use crate::world::time::SECOND;
-use membership::next_revision::{MARGIN, lowest_at};
+use state_machine::membership::next_revision::{MARGIN, lowest_at};
 use mvcc::Read;
 use node::Environment;
 use std::sync::atomic::Ordering;

@@ -140,7 +140,7 @@ impl Checker {
         self.log.insert(entry.index, mine);
         if !entry.is_normal() {
             let change = raft_engine::ConfChange::decode(entry.kind, entry.data.clone())?;
-            if let Some(raise) = membership::Raise::decode(&change.context) {
+            if let Some(raise) = state_machine::membership::Raise::decode(&change.context) {
                 self.kv_model.revision = raise.applied_to(model::Revision(self.kv_model.revision)).0;
             }
             return Ok(());

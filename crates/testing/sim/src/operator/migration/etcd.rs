@@ -4,7 +4,7 @@ use crate::host::volume::Volume;
 use crate::host::writes::{Writes, number};
 use backup::BboltReader;
 use bytes::Bytes;
-use membership::{Cluster, Member};
+use state_machine::membership::{Cluster, Member};
 use model::pb::mvccpb::KeyValue;
 use model::{Command, LogIndex, Request, Term};
 use prost::Message;
@@ -220,7 +220,7 @@ impl Etcd {
         };
         let configuration = configuration.encode();
         let members: Vec<_> = cluster.members().map(Member::to_pb).collect();
-        let v2_store = membership::v2_store(&members, &Vec::from_iter(cluster.removed()), "", 0);
+        let v2_store = state_machine::membership::v2_store(&members, &Vec::from_iter(cluster.removed()), "", 0);
         let (name, contents) = backup::snap_file(&source(state, &configuration), v2_store);
         fs::write(self.snap.join(name), contents)?;
         let snapshot = Snapshot {

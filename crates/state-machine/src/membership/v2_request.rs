@@ -1,6 +1,6 @@
 //! Requests of etcd's v2 API in the log. Members of version 3.5 publish their attributes and the cluster version with them.
 
-use crate::Error;
+use crate::membership::Error;
 use model::pb::membershippb::{Attributes, ClusterMemberAttrSetRequest, ClusterVersionSetRequest};
 use model::{Request, V2Request};
 use serde::Deserialize;

@@ -1,7 +1,7 @@
 //! The flag `--initial-cluster`.
 
-use crate::Error;
-use crate::urls::check_urls;
+use crate::membership::Error;
+use crate::membership::urls::check_urls;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 

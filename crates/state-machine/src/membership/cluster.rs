@@ -1,9 +1,9 @@
 //! Replicated state of the cluster membership.
 
-use crate::id::cluster_id;
-use crate::pending::PendingVoters;
-use crate::rows::{self, Stored};
-use crate::{Change, Downgrade, Error, InitialCluster, Member, Row, SiteChange, Version};
+use crate::membership::id::cluster_id;
+use crate::membership::pending::PendingVoters;
+use crate::membership::rows::{self, Stored};
+use crate::membership::{Change, Downgrade, Error, InitialCluster, Member, Row, SiteChange, Version};
 use bytes::Bytes;
 use model::pb::membershippb;
 use model::{ClusterId, MemberId, Rejection};
@@ -327,7 +327,7 @@ impl Cluster {
         vec![rows::member(member)]
     }
 
-    /// Sets the cluster version, also to a lower one: the leader decides, see [`crate::decide_cluster_version`]. Ignores
+    /// Sets the cluster version, also to a lower one: the leader decides, see [`crate::membership::decide_cluster_version`]. Ignores
     /// an invalid version.
     pub fn apply_version(&mut self, request: &membershippb::ClusterVersionSetRequest) -> Vec<Row> {
         let Ok(version) = request.ver.parse::<Version>() else {

@@ -1,6 +1,6 @@
 //! Joining a running cluster.
 
-use crate::{Cluster, Error, Member};
+use crate::membership::{Cluster, Error, Member};
 
 /// Gives the members of `local` (from `--initial-cluster`) their ids in the running cluster, matched by peer URLs.
 /// `resolve` replaces the host name of a URL by its address, for members that are configured with different names. It
@@ -45,7 +45,7 @@ pub fn match_member_ids(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::InitialCluster;
+    use crate::membership::InitialCluster;
     use model::{ClusterId, MemberId};
 
     fn local(initial: &str) -> Cluster {

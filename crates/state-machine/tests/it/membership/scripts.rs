@@ -2,7 +2,7 @@
 //! records the output again; review it before committing.
 
 use bytes::Bytes;
-use membership::{Change, Cluster, InitialCluster, Member, Row, RowFamily};
+use state_machine::membership::{Change, Cluster, InitialCluster, Member, Row, RowFamily};
 use model::MemberId;
 use model::pb::membershippb as pb;
 use std::collections::BTreeMap;
@@ -159,7 +159,7 @@ fn new_member(host: &str, is_learner: bool) -> Member {
 
 #[test]
 fn scripts_produce_the_recorded_output() {
-    golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts"), |script| {
+    golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/membership/scripts"), |script| {
         let mut harness = Harness::default();
         golden::run_blocks(script, |line| harness.run(line))
     });

@@ -1,6 +1,6 @@
 //! Errors in configuration, peers' responses and stored rows.
 
-use crate::Version;
+use crate::membership::Version;
 use thiserror::Error;
 
 /// Invalid configuration or data.

@@ -6,8 +6,8 @@ mod site;
 pub use raise::Raise;
 pub use site::SiteChange;
 
-use crate::rows::json;
-use crate::{Error, Member};
+use crate::membership::rows::json;
+use crate::membership::{Error, Member};
 use bytes::Bytes;
 use model::MemberId;
 use serde::{Deserialize, Serialize};

@@ -3,8 +3,8 @@
 //! It is a configuration change that changes no member, so that it is applied in a batch of its own. Its context is not
 //! JSON, so etcd and version 0.6 stop at it instead of continuing with other revisions than the rest of the cluster.
 
-use crate::ChangeKind;
-use crate::next_revision;
+use crate::membership::ChangeKind;
+use crate::membership::next_revision;
 use bytes::Bytes;
 use model::Revision;
 
@@ -56,7 +56,7 @@ impl Raise {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Change, SiteChange};
+    use crate::membership::{Change, SiteChange};
     use model::MemberId;
 
     /// Fault: a program without this entry takes it for another change, and continues with its own revisions.

@@ -3,7 +3,7 @@
 //! URLs are kept as configured, because member ids are hashes of them. A URL library that adds a slash or removes a
 //! default port would change the id.
 
-use crate::Error;
+use crate::membership::Error;
 
 /// Checks a URL (`scheme://host:port`, schemes http, https, unix, unixs) and returns it in the form to be stored:
 /// without surrounding blanks, with the scheme in lower case. As in etcd, slashes after `unix:` are removed if nothing

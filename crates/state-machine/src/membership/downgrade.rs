@@ -1,6 +1,6 @@
 //! Cluster version and downgrade decisions (etcd server/etcdserver/version).
 
-use crate::{Error, Version};
+use crate::membership::{Error, Version};
 use model::Rejection;
 
 /// Downgrade state of the cluster.

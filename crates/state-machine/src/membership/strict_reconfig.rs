@@ -1,7 +1,7 @@
 //! Strict reconfiguration checks: reject changes that could lose the quorum before they are proposed (etcd
 //! server/etcdserver/server.go, mayAddMember and mayRemoveMember).
 
-use crate::{Cluster, Member};
+use crate::membership::{Cluster, Member};
 use model::{MemberId, Rejection};
 use std::time::Duration;
 
@@ -106,7 +106,7 @@ fn quorum(voters: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::InitialCluster;
+    use crate::membership::InitialCluster;
     use model::ClusterId;
 
     const LONG_AGO: Option<Duration> = Some(Duration::ZERO);
@@ -212,7 +212,7 @@ mod tests {
         let mut cluster = Cluster::bootstrap(&InitialCluster::parse("a=http://a:1").unwrap(), "t").unwrap();
         let learner = new_member(true);
         let id = learner.id;
-        cluster.apply(&crate::Change::Add(learner), None).unwrap();
+        cluster.apply(&crate::membership::Change::Add(learner), None).unwrap();
         assert_eq!(
             with_connections(&[], |connections| cluster.may_remove(id, connections)),
             Ok(())

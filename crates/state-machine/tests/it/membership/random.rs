@@ -1,7 +1,7 @@
 //! Random changes, and the invariants that hold after each of them.
 
 use bytes::Bytes;
-use membership::{Change, Cluster, Member, RowFamily};
+use state_machine::membership::{Change, Cluster, Member, RowFamily};
 use model::{ClusterId, MemberId};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,10 +100,10 @@ proptest! {
     fn decoding_arbitrary_bytes_does_not_panic(key: Vec<u8>, value: Vec<u8>) {
         let row = (Bytes::from(key), Bytes::from(value.clone()));
         let _ = Cluster::load(ClusterId(1), [row.clone()], [row]);
-        let _ = Change::decode(membership::ChangeKind::AddVoter, MemberId(1), &value);
+        let _ = Change::decode(state_machine::membership::ChangeKind::AddVoter, MemberId(1), &value);
         if let Ok(text) = String::from_utf8(value) {
-            let _ = membership::InitialCluster::parse(&text);
-            let _ = text.parse::<membership::Version>();
+            let _ = state_machine::membership::InitialCluster::parse(&text);
+            let _ = text.parse::<state_machine::membership::Version>();
         }
     }
 }

@@ -7,8 +7,8 @@
 //! removal and its updates are ordinary changes, which they reject too. Pending voters therefore never decide whether
 //! a change of the real members is accepted.
 
-use crate::rows;
-use crate::{Change, Member, Row};
+use crate::membership::rows;
+use crate::membership::{Change, Member, Row};
 use model::MemberId;
 use std::collections::BTreeMap;
 

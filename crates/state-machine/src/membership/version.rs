@@ -1,6 +1,6 @@
 //! Server and cluster versions.
 
-use crate::Error;
+use crate::membership::Error;
 use std::fmt;
 use std::str::FromStr;
 

@@ -3,7 +3,7 @@
 //! Their context is not JSON, so those programs stop at them. With JSON, they would reject the change and continue with
 //! other voters than the rest of the cluster.
 
-use crate::ChangeKind;
+use crate::membership::ChangeKind;
 use bytes::Bytes;
 use model::{MemberId, Revision};
 
@@ -51,14 +51,14 @@ impl SiteChange {
 
     /// Returns the revision with which a store at `current` continues after [`SiteChange::RaiseRevision`] to `lowest`.
     pub fn raised(current: Revision, lowest: Revision) -> Revision {
-        Revision(current.0.saturating_add(crate::next_revision::MARGIN)).max(lowest)
+        Revision(current.0.saturating_add(crate::membership::next_revision::MARGIN)).max(lowest)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Change, Cluster, InitialCluster, RowFamily};
+    use crate::membership::{Change, Cluster, InitialCluster, RowFamily};
     use model::Rejection;
 
     const CHANGES: &[SiteChange] = &[

@@ -14,7 +14,7 @@
 //! - An absent member is only removed when there is a successor. Otherwise the cluster gains nothing, and the member can't
 //!   come back.
 
-use crate::{Cluster, Member};
+use crate::membership::{Cluster, Member};
 use model::MemberId;
 use support::seeded_bugs::seeded_bug;
 use std::time::Duration;

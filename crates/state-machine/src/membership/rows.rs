@@ -5,7 +5,7 @@
 //!
 //! `cluster/pending-voter/`, followed by an ID, has a pending voter in the form of a member.
 
-use crate::{Downgrade, Error, Member, Version};
+use crate::membership::{Downgrade, Error, Member, Version};
 use bytes::Bytes;
 use model::MemberId;
 use serde::{Deserialize, Serialize};

@@ -1,8 +1,8 @@
 //! A member of the cluster.
 
-use crate::Error;
-use crate::id::member_id;
-use crate::urls::check_urls;
+use crate::membership::Error;
+use crate::membership::id::member_id;
+use crate::membership::urls::check_urls;
 use model::MemberId;
 use model::pb::etcdserverpb as pb;
 use serde::{Deserialize, Deserializer, Serialize};
