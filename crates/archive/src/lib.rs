@@ -27,7 +27,7 @@
 //! members uploading at once. After a restore, the log has different entries at the same indexes, so it starts a new
 //! timeline. The apply thread never waits for the destination.
 //!
-//! A cloned disk has the same IDs, indexes and revisions as the original, so only `lineage::compare` can decide whether a
+//! A cloned disk has the same IDs, indexes and revisions as the original, so only `state_machine::lineage::compare` can decide whether a
 //! timeline belongs to a member. If its evidence is inconclusive, the backup starts a new timeline. The most recent writer
 //! doesn't decide which timeline is in use, because a test machine can outlive production, and deliberately returning to an
 //! old directory looks the same as starting it by accident. Instead, a cluster records that it ran alongside another

@@ -3,7 +3,7 @@
 //! Objects of earlier versions have less evidence: terms, and the checksums in names. Only a contradiction ends a restore.
 
 use archive::{Entry, Linked, SegmentName};
-use lineage::{Lineage, Relation, compare};
+use state_machine::lineage::{Lineage, Relation, compare};
 use std::collections::BTreeSet;
 
 /// The last applied entry.
@@ -27,7 +27,7 @@ impl Names {
 /// Returns the checksum of the log at an entry, if it is known.
 pub(crate) fn link_after(previous: Option<u32>, entry: &Entry) -> Option<u32> {
     let previous = previous.or(entry.command.as_ref().map(|_| 0))?;
-    Some(lineage::checksum(
+    Some(state_machine::lineage::checksum(
         previous,
         entry.index,
         entry.term,

@@ -5,7 +5,7 @@ use crate::founding::Stage;
 use crate::repair::{MemberFiles, Request};
 use crate::{Caller, Initial, Profile, StartupState};
 use async_trait::async_trait;
-use lineage::Lineage;
+use state_machine::lineage::Lineage;
 use state_machine::membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
 use std::path::Path;

@@ -46,7 +46,7 @@ impl AppliedState {
     }
 
     /// Returns the lineage of the applied log, and its last term. `applied` must have been read before this call.
-    pub fn lineage(&self, applied: model::LogIndex) -> (lineage::Lineage, u64) {
+    pub fn lineage(&self, applied: model::LogIndex) -> (crate::lineage::Lineage, u64) {
         self.terms.load().lineage(applied.0)
     }
 

@@ -23,6 +23,7 @@ pub mod validate;
 mod write;
 pub mod auth;
 pub mod membership;
+pub mod lineage;
 
 pub use alarms::Alarms;
 pub use applied_state::{AppliedState, LeaseKeys};

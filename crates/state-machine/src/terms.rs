@@ -8,7 +8,7 @@
 
 use crate::{ConsistentIndex, Error};
 use bytes::Bytes;
-use lineage::{Lineage, Terms};
+use crate::lineage::{Lineage, Terms};
 use storage::{Batch, ColumnFamily, Snapshot};
 
 const ROW: &[u8] = b"terms";

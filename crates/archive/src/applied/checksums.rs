@@ -49,7 +49,7 @@ impl Checksums {
         let starts: Vec<u32> = before.map(|(_, sum)| *sum).chain([0]).collect();
         let sums = starts
             .into_iter()
-            .map(|start| (index, lineage::checksum(start, index, term, None)));
+            .map(|start| (index, state_machine::lineage::checksum(start, index, term, None)));
         self.unanchored.extend(sums);
         self.unanchored
             .drain(..self.unanchored.len().saturating_sub(UNANCHORED_MAX));

@@ -119,7 +119,7 @@ impl LogBuffer {
         encode(&mut self.open.bytes, index, term, self.time_ms, command);
         self.bytes += self.open.bytes.len() - before;
         self.open.revision = revision;
-        self.link = lineage::checksum(self.link, index, term, command);
+        self.link = state_machine::lineage::checksum(self.link, index, term, command);
         let oldest = self.blocks.front().map_or(self.open.first, |block| block.first);
         self.checksums
             .push((index, term), self.link, command.is_some(), oldest);

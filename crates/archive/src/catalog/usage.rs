@@ -7,7 +7,7 @@ use crate::applied::clock::SKEW_MAX_MS;
 use crate::bugs::HistoryBug;
 use crate::format::item::{Item, Kind, Untimed};
 use crate::{Point, Timeline, TimelineObjects};
-use lineage::{Lineage, Relation};
+use state_machine::lineage::{Lineage, Relation};
 use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 
@@ -71,7 +71,7 @@ pub(crate) fn compare_foundings(first: Option<u128>, second: Option<u128>) -> Re
         lineage.founding = founding;
         lineage
     });
-    lineage::compare(&first, &second)
+    state_machine::lineage::compare(&first, &second)
 }
 
 impl Marks {

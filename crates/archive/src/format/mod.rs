@@ -20,7 +20,7 @@
 //! | late entries | `untimed/` first index `-` last index `-` time `-` time | empty. The entries were committed between the two times |
 //!
 //! A timeline's *rank* is the time at which it began or was last chosen, whichever is later (`catalog/usage.rs`). The
-//! checksum in a segment's name is `lineage::checksum` at its last entry, or 0 if the uploader hadn't seen a command by
+//! checksum in a segment's name is `state_machine::lineage::checksum` at its last entry, or 0 if the uploader hadn't seen a command by
 //! then.
 //!
 //! An entry consists of four varints, which are its index, term, time and the length of its command plus one, followed by

@@ -8,7 +8,7 @@ use super::facts::Facts;
 use crate::bugs::HistoryBug;
 use crate::catalog::inventory::Contents;
 use crate::{SegmentName, Timeline};
-use lineage::{Lineage, Relation};
+use state_machine::lineage::{Lineage, Relation};
 use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -65,7 +65,7 @@ pub(super) enum Standing {
 }
 
 /// Compares the log of this member with another one, up to the last checkpoint that this member has applied.
-#[seeded_bug(HistoryBug::IndexMeansSameHistory, lineage::compare(..) => Relation::Equal)]
+#[seeded_bug(HistoryBug::IndexMeansSameHistory, state_machine::lineage::compare(..) => Relation::Equal)]
 pub(super) fn compare_log(facts: &Facts, newest_first: impl Iterator<Item = Checkpoint>) -> Standing {
     let buffer = facts.state.buffer.lock();
     let (mut own, mut other) = (Lineage::at(buffer.last()), Lineage::at(0));
@@ -88,7 +88,7 @@ pub(super) fn compare_log(facts: &Facts, newest_first: impl Iterator<Item = Chec
         .checksums
         .last_key_value()
         .map(|(index, link)| (*index, *link));
-    match (lineage::compare(&own, &other), end) {
+    match (state_machine::lineage::compare(&own, &other), end) {
         (Relation::Equal | Relation::Continues, Some(end)) => Standing::Proven(end),
         (Relation::Diverged, _) => Standing::Diverged,
         _ => Standing::Unknown,

@@ -114,7 +114,7 @@ impl World {
         let log = &self.clusters[who.0].log[..=index as usize];
         let start = log.iter().rposition(|entry| entry.command.is_some()).unwrap_or(0);
         let expected = (start..log.len()).fold(0, |sum, at| {
-            lineage::checksum(
+            state_machine::lineage::checksum(
                 sum,
                 at as u64,
                 1,

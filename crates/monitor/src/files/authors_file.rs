@@ -2,7 +2,7 @@
 //! followed by its SHA-256.
 
 use attribution::SavedAuthor;
-use lineage::{Lineage, Relation};
+use state_machine::lineage::{Lineage, Relation};
 use prost::Message;
 use sha2::{Digest, Sha256};
 
@@ -65,7 +65,7 @@ impl Saved {
             .ok_or("the file is damaged")?;
         let saved = serde_json::from_slice(&message.lineage).or(Err("the file is damaged"))?;
         if !matches!(
-            lineage::compare(own, &saved),
+            state_machine::lineage::compare(own, &saved),
             Relation::Equal | Relation::Continues
         ) {
             return Err("the file may belong to data that has diverged from this member's");

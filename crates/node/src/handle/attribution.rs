@@ -13,7 +13,7 @@ impl Handle {
 
     /// Returns the evidence about the history that this member has applied.
     #[doc(hidden)]
-    pub fn applied_lineage(&self) -> lineage::Lineage {
+    pub fn applied_lineage(&self) -> state_machine::lineage::Lineage {
         self.node.state.lineage(self.applied()).0
     }
 }

@@ -166,7 +166,7 @@ impl History {
         }
         machine.commit().unwrap();
         let time_ms = self.timeline.started_ms + 10 * index;
-        let link = lineage::checksum(self.states[index as usize - 1].link, index, 1, encoded.as_deref());
+        let link = state_machine::lineage::checksum(self.states[index as usize - 1].link, index, 1, encoded.as_deref());
         self.states.push(State {
             link,
             revision: machine.revision().0,

@@ -8,7 +8,7 @@ use crate::files::error::At;
 use crate::files::{Disk, Layout, Result};
 use crate::founding::Stage;
 use crate::settings::ForceRequest;
-use lineage::Lineage;
+use state_machine::lineage::Lineage;
 use state_machine::membership::Member;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@ use super::choice::{Choices, HistoryId};
 use super::file::{Descent, History};
 use crate::founding::{self, Record, Stage, Status};
 use crate::{Caller, StartBug};
-use lineage::Lineage;
+use state_machine::lineage::Lineage;
 use state_machine::membership::Member;
 use model::MemberId;
 use support::seeded_bugs::seeded_bug;
@@ -378,7 +378,7 @@ impl Profile {
     #[seeded_bug(StartBug::LineageNotCompared, return false)]
     pub(crate) fn has_diverged_from(&self, other: &Profile) -> bool {
         let lineages = self.lineage().zip(other.lineage());
-        lineages.is_some_and(|(own, other)| lineage::compare(own, other) == lineage::Relation::Diverged)
+        lineages.is_some_and(|(own, other)| state_machine::lineage::compare(own, other) == state_machine::lineage::Relation::Diverged)
     }
 
     /// Returns whether `other` has joined under an ID that this member knows with another data directory.

@@ -1,7 +1,7 @@
 //! The promotion of a standby site, and its meaning for the members of the old history.
 //!
 //! A promotion is a forced founding that keeps the other replicas of the site. Those follow it with their data if
-//! [`lineage::compare`] finds nothing in their logs that the new history lacks. All other members stop.
+//! [`state_machine::lineage::compare`] finds nothing in their logs that the new history lacks. All other members stop.
 
 use super::conflict::Conflict;
 use super::file;
@@ -9,7 +9,7 @@ use super::profile::Profile;
 use crate::PromotionBug;
 use crate::files::{self, Disk, Layout};
 use crate::founding::{FoundingId, Record, Stage};
-use lineage::{Lineage, Relation};
+use state_machine::lineage::{Lineage, Relation};
 use model::{MemberId, Revision};
 use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
@@ -114,7 +114,7 @@ pub(crate) fn can_follow(own: &Profile, last: (u64, u64), promoted: &Profile) ->
             .ancestors
             .last()
             .is_some_and(|branch| last.0 <= branch.index)
-            && lineage::compare(&log, other) != Relation::Diverged
+            && state_machine::lineage::compare(&log, other) != Relation::Diverged
             && !own.has_diverged_from(promoted)
     })
 }

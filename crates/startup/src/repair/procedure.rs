@@ -219,8 +219,8 @@ impl Repair {
             (self.files.open_store)(&self.files.path(FETCHED_STORE)).map_err(|error| unusable(&error))?;
         let rows = store.snapshot().map_err(|error| unusable(&error))?;
         let fetched = state_machine::load_lineage(&*rows).map_err(|error| unusable(&error))?;
-        match lineage::compare(&fetched, &own.lineage) {
-            lineage::Relation::Diverged => Err(unusable(&"the received store has diverged from this member")),
+        match state_machine::lineage::compare(&fetched, &own.lineage) {
+            state_machine::lineage::Relation::Diverged => Err(unusable(&"the received store has diverged from this member")),
             _ => Ok(()),
         }
     }

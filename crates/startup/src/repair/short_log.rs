@@ -47,8 +47,8 @@ impl ShortLog {
         let opened = (files.open_store)(&store).at(&store)?;
         let stored = state_machine::load_lineage(&*opened.snapshot().at(&store)?).at(&store)?;
         let is_foreign = matches!(
-            lineage::compare(&stored, &history.lineage),
-            lineage::Relation::Diverged
+            state_machine::lineage::compare(&stored, &history.lineage),
+            state_machine::lineage::Relation::Diverged
         );
         Ok((!is_foreign).then(|| ShortLog {
             files: files.clone(),

@@ -11,7 +11,7 @@ use crate::history::{
 };
 use crate::plan::{Directory, Empty, Entry, Stored};
 use crate::{Cause, Settings, repair};
-use lineage::{Branch, Lineage};
+use state_machine::lineage::{Branch, Lineage};
 use model::{ClusterId, MemberId};
 use std::path::Path;
 use wal::{Metadata, Wal};

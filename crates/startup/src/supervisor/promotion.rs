@@ -1,7 +1,7 @@
 //! The part of a running member in the promotion of a standby: its checks and its beginning, and the marks in the backup.
 //!
 //! A promotion is a forced recovery whose log entries raise the revision and keep the other replicas. It copies no data,
-//! and `lineage::compare` decides which replicas may follow. The backup doesn't receive the entry that raises the revision,
+//! and `state_machine::lineage::compare` decides which replicas may follow. The backup doesn't receive the entry that raises the revision,
 //! and takes a new base snapshot instead. A replica may have applied every entry in its log, so one that is ahead can't
 //! follow. A forced promotion therefore freezes all logs before it compares them.
 

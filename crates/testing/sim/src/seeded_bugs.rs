@@ -129,7 +129,7 @@ impl Bug {
     /// Returns all of them.
     pub fn all() -> Vec<Bug> {
         let mut paths = vec![
-            lineage::LineageBug::IndexMeansSameHistory.path(),
+            state_machine::lineage::LineageBug::IndexMeansSameHistory.path(),
             archive::HistoryBug::LastStartedIsCurrent.path(),
             mvcc::HistoryGapBug::ReplacedPutOverlooked.path(),
             watch::WatchBug::ConfirmedEarly.path(),

@@ -196,7 +196,7 @@ impl Integrity {
         }
         let (_links, store) = self.open_linked(dir, "lineage")?;
         let received = state_machine::load_lineage(&*store.snapshot()?)?;
-        Ok(lineage::compare(&received, &own) == lineage::Relation::Diverged)
+        Ok(state_machine::lineage::compare(&received, &own) == state_machine::lineage::Relation::Diverged)
     }
 
     fn until_stop<T>(&self, work: impl FnOnce(Pace<'_>) -> T) -> T {

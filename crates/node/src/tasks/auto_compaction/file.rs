@@ -7,7 +7,7 @@ use super::ages::Ages;
 use crate::space::CompactionBug;
 use crate::state::inner::NodeInner;
 use bytes::{Buf, BufMut};
-use lineage::{Lineage, Relation, Terms};
+use state_machine::lineage::{Lineage, Relation, Terms};
 use model::Revision;
 use support::seeded_bugs::seeded_bug;
 use std::fs::{self, File};
@@ -114,7 +114,7 @@ fn encode(ages: &Ages, (lineage, term): &(Lineage, u64)) -> Vec<u8> {
 /// Accepts only a file whose history the member provably continues. After a restore, the same revisions are written again.
 fn decode(contents: &[u8], own: &Lineage) -> Result<Ages, &'static str> {
     let (ages, saved) = parse(contents).ok_or("the file is damaged")?;
-    match lineage::compare(own, &saved) {
+    match state_machine::lineage::compare(own, &saved) {
         Relation::Equal | Relation::Continues => Ok(ages),
         _ if ages.0.is_empty() => Ok(ages),
         _ => Err("the file may belong to data that has diverged from this member's"),

@@ -18,7 +18,7 @@
 
 use super::millis;
 use super::sharing::{TokenSharing, merge};
-use lineage::{Lineage, Relation};
+use crate::lineage::{Lineage, Relation};
 use model::pb::quorate::tokens as pb;
 use model::{LogIndex, Request};
 use parking_lot::Mutex;
@@ -328,10 +328,10 @@ fn decode(contents: &[u8]) -> Option<(FileMessage, Lineage)> {
 }
 
 /// Checks that a file can be believed, and subtracts the time since it was saved.
-#[seeded_bug(SavingBug::HistoryIgnored, lineage::compare(..) => Relation::Equal)]
+#[seeded_bug(SavingBug::HistoryIgnored, crate::lineage::compare(..) => Relation::Equal)]
 #[seeded_bug(SavingBug::DowntimeIgnored, millis(moment.time_of_day) => file.saved_at_ms)]
 fn age(mut file: FileMessage, saved: &Lineage, moment: &Moment) -> Result<FileMessage, UnusableTokens> {
-    let relation = lineage::compare(&moment.lineage, saved);
+    let relation = crate::lineage::compare(&moment.lineage, saved);
     if !matches!(relation, Relation::Equal | Relation::Continues) {
         return Err(UnusableTokens::OtherHistory);
     }

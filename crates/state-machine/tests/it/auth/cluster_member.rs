@@ -2,7 +2,7 @@
 
 use state_machine::auth::{AuthStore, Moment, Round, SavedTokens, TokenSharing, Tokens};
 use bytes::Bytes;
-use lineage::{Lineage, Terms};
+use state_machine::lineage::{Lineage, Terms};
 use model::pb::quorate::tokens::TokensResponse;
 use model::{LogIndex, MemberId, Request, Response};
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! The terms of an applied log.
 
-use crate::checksum;
+use crate::lineage::checksum;
 use serde::{Deserialize, Serialize};
 
 /// Terms that are kept. A copy that has missed more elections cannot be compared.

@@ -1,7 +1,7 @@
 //! The comparison of two lineages.
 
-use crate::terms::Span;
-use crate::{Lineage, LineageBug};
+use crate::lineage::terms::Span;
+use crate::lineage::{Lineage, LineageBug};
 use support::seeded_bugs::seeded_bug;
 use std::cmp::Ordering;
 
@@ -118,7 +118,7 @@ fn agree_up_to(first: &Lineage, second: &Lineage, mut index: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Branch, Terms, checksum};
+    use crate::lineage::{Branch, Terms, checksum};
     use support::SplitMix64;
 
     /// A log as terms and commands, with the terms that its store has recorded.

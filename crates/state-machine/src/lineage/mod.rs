@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 support::seeded_bugs::declare! {
-    /// Bugs that the tests of this crate must find.
+    /// Bugs that the tests of this module must find.
     pub enum LineageBug {
         /// The longer of two logs counts as the continuation of the shorter one.
         IndexMeansSameHistory,
