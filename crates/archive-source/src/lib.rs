@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Returns the contents of a backup.
-pub fn backup_source(source: &SnapshotSource) -> backup::Source<'_> {
-    backup::Source {
+pub fn backup_source(source: &SnapshotSource) -> snapshot::Source<'_> {
+    snapshot::Source {
         view: &source.view,
         applied: source.applied,
         configuration: &source.configuration,
@@ -161,8 +161,8 @@ fn snapshot(source: SnapshotSource) -> Snapshot {
         }),
         write: Box::new(move |mut out| {
             let backup = backup_source(&source);
-            let layout = backup::compute_layout(&backup).map_err(io::Error::other)?;
-            backup::write(&backup, layout, &mut out).map_err(io::Error::other)
+            let layout = snapshot::compute_layout(&backup).map_err(io::Error::other)?;
+            snapshot::write(&backup, layout, &mut out).map_err(io::Error::other)
         }),
     }
 }

@@ -117,11 +117,11 @@ fn prints_headers() -> bool {
 
 /// Creates the response of `Maintenance/Snapshot`.
 fn snapshot(source: SnapshotSource) -> io::Result<gateway::Backup> {
-    let plan = backup::compute_layout(&backup_source(&source)).map_err(io::Error::other)?;
+    let plan = snapshot::compute_layout(&backup_source(&source)).map_err(io::Error::other)?;
     Ok(gateway::Backup {
         bytes: plan.bytes(),
         write: Box::new(move |mut out| {
-            backup::write(&backup_source(&source), plan, &mut out).map_err(io::Error::other)
+            snapshot::write(&backup_source(&source), plan, &mut out).map_err(io::Error::other)
         }),
     })
 }

@@ -16,7 +16,7 @@ pub enum Error {
     Restore(#[from] restore::Error),
     /// The restored state cannot be converted.
     #[error("{0}")]
-    Database(#[from] backup::Error),
+    Database(#[from] snapshot::Error),
     /// The destination has neither a backup nor the mark of a new cluster.
     #[error(
         "{0} has no backup; check the path, and that its disk is mounted. Only if this is a new cluster, run \

@@ -62,7 +62,7 @@ fn create(dir: &Path, object: Object) -> io::Result<Sealer<BufWriter<File>>> {
 
 fn write_snapshot(dir: &Path, data: &Data) -> Result<(), Box<dyn Error>> {
     let (store, _writer) = mvcc::Store::open(Arc::new(MemoryBackend::new()), mvcc::Options::default())?;
-    let source = backup::Source {
+    let source = snapshot::Source {
         view: &store.view(),
         applied: (LogIndex(data.keys), Term(1)),
         // One voter with ID 1.
@@ -78,7 +78,7 @@ fn write_snapshot(dir: &Path, data: &Data) -> Result<(), Box<dyn Error>> {
     let mut out = create(dir, Object::Snapshot(TIMELINE, name))?;
     // The snapshot has no hash of its keys.
     out.write_all(&[0; 21])?;
-    let versions: backup::Versions<'_> = &|put| {
+    let versions: snapshot::Versions<'_> = &|put| {
         (1..=data.keys).try_for_each(|index| {
             let kv = KeyValue {
                 key: data.key(index).into(),
@@ -92,7 +92,7 @@ fn write_snapshot(dir: &Path, data: &Data) -> Result<(), Box<dyn Error>> {
             put(RevisionKey { main, sub: 0 }, &kv.encode_to_vec())
         })
     };
-    backup::write_with_versions(&source, versions, &mut out)?;
+    snapshot::write_with_versions(&source, versions, &mut out)?;
     Ok(out.finish()?.flush()?)
 }
 

@@ -1,7 +1,7 @@
 //! The means of a restore, and the events that it reports.
 
 use archive::{Reader, SnapshotName, Timeline};
-use backup::Steps;
+use snapshot::Steps;
 use std::path::Path;
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 //! The result must equal the restore of a snapshot file of the same state: the members of one cluster can take either way.
 
 use crate::MemberStoreBug;
-use backup::{Error, Restored, Result};
+use snapshot::{Error, Restored, Result};
 use model::{KeyRange, Revision};
 use mvcc::{Read, Store};
 use support::seeded_bugs::seeded_bug;
@@ -22,7 +22,7 @@ const KEPT_META: [&[u8]; 4] = [
     state_machine::membership::rows::DOWNGRADE,
 ];
 
-/// Replaces the members and the position in their log by `rows`, durably. `bump` is as in [`backup::BboltReader::restore`].
+/// Replaces the members and the position in their log by `rows`, durably. `bump` is as in [`snapshot::BboltReader::restore`].
 #[seeded_bug(MemberStoreBug::OldClusterRemains, [ColumnFamily::Members, ColumnFamily::Meta] => [ColumnFamily::Members; 2])]
 #[seeded_bug(MemberStoreBug::RevisionNotBumped, bump > 0 => false)]
 #[seeded_bug(MemberStoreBug::RowsNotDurable, backend.flush()? => ())]

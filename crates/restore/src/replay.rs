@@ -5,7 +5,7 @@ use crate::member_store::{move_store, replace_cluster};
 use crate::{Context, Error, Event, MemberStoreBug, RestoreBug, Result, UsersBug};
 use state_machine::{Client, StateMachine};
 use archive::{Entry, KvHash, Object, Point, SnapshotName, Target, Timeline};
-use backup::{BboltReader, Restored, Steps};
+use snapshot::{BboltReader, Restored, Steps};
 use model::{ClusterId, LogIndex, MemberId, Term};
 use support::seeded_bugs::seeded_bug;
 use std::fs::File;
@@ -52,8 +52,8 @@ impl Replay {
             object: Object::Snapshot(timeline, *snapshot).path(),
             reason,
         };
-        let unreadable = |error: backup::Error| match error {
-            backup::Error::NoDatabase | backup::Error::Database(_) => damaged(error.to_string()),
+        let unreadable = |error: snapshot::Error| match error {
+            snapshot::Error::NoDatabase | snapshot::Error::Database(_) => damaged(error.to_string()),
             error => Error::store(&error),
         };
         // The directory will have all keys and password hashes.
@@ -271,7 +271,7 @@ impl Replay {
     /// Writes the state as a snapshot file, which etcd can read. `file` must be empty, and open for reading too.
     pub fn write(&self, file: &mut File, progress: Steps) -> Result<()> {
         let (applied, view) = (self.machine.applied(), self.view());
-        let source = backup::Source {
+        let source = snapshot::Source {
             view: &view,
             applied: (applied.index, applied.term),
             configuration: &applied.configuration,
@@ -279,12 +279,12 @@ impl Replay {
         };
         let mut write = || {
             let measuring = progress("measuring");
-            let layout = backup::compute_layout(&source)?;
+            let layout = snapshot::compute_layout(&source)?;
             drop(measuring);
-            backup::write_with_progress(&source, layout, file, &progress("writing"))?;
-            backup::append_hash(file, &progress("hashing"))?;
+            snapshot::write_with_progress(&source, layout, file, &progress("writing"))?;
+            snapshot::append_hash(file, &progress("hashing"))?;
             let _syncing = progress("syncing");
-            Ok::<_, backup::Error>(file.sync_all()?)
+            Ok::<_, snapshot::Error>(file.sync_all()?)
         };
         write().map_err(|error| Error::store(&error))
     }

@@ -113,7 +113,7 @@ mod tests {
         ] {
             assert_eq!(after_start(engine(kind)), Some(cause));
             assert_eq!(after_start(io::Error::other(engine(kind))), Some(cause));
-            assert_eq!(after_start(backup::Error::Storage(engine(kind))), Some(cause));
+            assert_eq!(after_start(snapshot::Error::Storage(engine(kind))), Some(cause));
             let applied = state_machine::Error::Keys(engine(kind).into());
             assert_eq!(
                 after_start(raft_engine::Fault::Machine(applied.into())),

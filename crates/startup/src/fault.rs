@@ -109,11 +109,11 @@ fn of_store(error: &(dyn Error + 'static)) -> Option<Cause> {
     use state_machine::Error::{Auth, Leases, Members, Meta};
     // A transparent variant hides its error from the chain of sources.
     match (error.downcast_ref(), error.downcast_ref(), error.downcast_ref()) {
-        (Some(mvcc::Error::Storage(error)), ..) | (_, Some(backup::Error::Storage(error)), _) => {
+        (Some(mvcc::Error::Storage(error)), ..) | (_, Some(snapshot::Error::Storage(error)), _) => {
             of_kind(error.kind())
         }
         (Some(mvcc::Error::Corrupt(_)), ..)
-        | (_, Some(backup::Error::Corrupt(_)), _)
+        | (_, Some(snapshot::Error::Corrupt(_)), _)
         | (.., Some(Auth(_) | Leases(_) | Meta(_) | Members(state_machine::membership::Error::CorruptRow(_)))) => {
             Some(Cause::Damage)
         }

@@ -2,7 +2,7 @@
 
 use crate::Result;
 use crate::engine::Engine;
-use backup::BboltReader;
+use snapshot::BboltReader;
 use ctl::Failure;
 use rustix::fs::FlockOperation;
 use std::fs::File;
@@ -40,7 +40,7 @@ impl Directory {
     /// Detects the kind of a data directory.
     pub fn find(data_dir: &Path, engines: Engines) -> Result<Directory> {
         let failed = |error: io::Error| Failure::error(format!("{}: {error}", data_dir.display()));
-        if let Some(database) = backup::etcd_database(data_dir).map_err(failed)? {
+        if let Some(database) = snapshot::etcd_database(data_dir).map_err(failed)? {
             return Ok(Directory::Etcd { database });
         }
         let member = member_dir::path(data_dir);
@@ -173,10 +173,10 @@ pub fn in_use(path: &Path) -> Failure {
     ))
 }
 
-fn database_error(error: backup::Error) -> Failure {
+fn database_error(error: snapshot::Error) -> Failure {
     match error {
         // bbolt's message, which scripts may look for.
-        backup::Error::NoDatabase => Failure::error("invalid database"),
+        snapshot::Error::NoDatabase => Failure::error("invalid database"),
         error => Failure::error(error),
     }
 }

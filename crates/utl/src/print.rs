@@ -5,8 +5,8 @@ use ctl::print::Summary;
 use serde::Serialize;
 use serde_json::json;
 
-pub fn status(status: &backup::Status) -> Summary {
-    let backup::Status {
+pub fn status(status: &snapshot::Status) -> Summary {
+    let snapshot::Status {
         hash,
         revision,
         keys,
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn each_format_has_etcdutls_form() {
-        let status = backup::Status {
+        let status = snapshot::Status {
             hash: 3_021_994_441,
             revision: 43,
             keys: 28,

@@ -6,7 +6,7 @@
 //! | Object | Name | Content |
 //! | --- | --- | --- |
 //! | timeline | cluster `-` time `-` member | the objects below |
-//! | base snapshot | `snapshot/` index `-` revision `-` time `-` member | whether there is a hash (1), HashKV (4), compacted revision (8), revision (8), then the database in the `backup` crate's format |
+//! | base snapshot | `snapshot/` index `-` revision `-` time `-` member | whether there is a hash (1), HashKV (4), compacted revision (8), revision (8), then the database in the `snapshot` crate's format |
 //! | log segment | `log/` first index `-` last index `-` revision `-` time `-` checksum `-` member | entries |
 //! | new-cluster marker | `new-cluster`, next to the timelines | plain text that is never read; from `quorateutl backup init` |
 //! | claim | `claim/` first index that the log lacks | the name of the next segment, a line break, then the index and time of each entry with a new time, as differences in varints. Never encrypted |

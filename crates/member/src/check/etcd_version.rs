@@ -1,7 +1,7 @@
 //! Checks whether the import understands the version of etcd that has written a database.
 
 use anyhow::ensure;
-use backup::BboltReader;
+use snapshot::BboltReader;
 use state_machine::membership::Version;
 use std::path::Path;
 

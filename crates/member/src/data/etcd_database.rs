@@ -9,8 +9,8 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 /// Returns the contents of a database file.
-pub fn backup_source(source: &node::SnapshotSource) -> backup::Source<'_> {
-    backup::Source {
+pub fn backup_source(source: &node::SnapshotSource) -> snapshot::Source<'_> {
+    snapshot::Source {
         view: &source.view,
         applied: source.applied,
         configuration: &source.configuration,
@@ -56,7 +56,7 @@ impl Databases for Converter {
                 .await
                 .map_err(io::Error::other)?;
             let layout = tokio::task::spawn_blocking(move || {
-                let layout = backup::compute_layout(&backup_source(&source));
+                let layout = snapshot::compute_layout(&backup_source(&source));
                 layout.map(|layout| (source, layout)).map_err(io::Error::other)
             });
             let (source, layout) = layout.await.map_err(io::Error::other)??;
@@ -71,7 +71,7 @@ impl Databases for Converter {
                 version: source.version.clone(),
                 bytes: layout.bytes(),
                 write: Box::new(move |mut out| {
-                    backup::write(&backup_source(&source), layout, &mut out).map_err(io::Error::other)
+                    snapshot::write(&backup_source(&source), layout, &mut out).map_err(io::Error::other)
                 }),
             })
         })

@@ -191,7 +191,7 @@ impl History {
             time_ms: self.states[index].time_ms,
             member: 1,
         };
-        let source = backup::Source {
+        let source = snapshot::Source {
             view: &view,
             applied: (LogIndex(name.index), Term(1)),
             // One voter with ID 1.
@@ -203,7 +203,7 @@ impl History {
         content.extend(hash.hash.to_le_bytes());
         content.extend(hash.compact_revision.0.to_le_bytes());
         content.extend(hash.hash_revision.0.to_le_bytes());
-        backup::write(&source, backup::compute_layout(&source).unwrap(), &mut content).unwrap();
+        snapshot::write(&source, snapshot::compute_layout(&source).unwrap(), &mut content).unwrap();
         self.add(Object::Snapshot(self.timeline, name), index, &content);
     }
 

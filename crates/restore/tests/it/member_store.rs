@@ -118,7 +118,7 @@ fn check(seed: u64) -> Result<(), String> {
     replay
         .write(&mut std::fs::File::create_new(&file).unwrap(), context.progress)
         .unwrap();
-    let snapshot = backup::BboltReader::open(&file).unwrap();
+    let snapshot = snapshot::BboltReader::open(&file).unwrap();
     let from_file = snapshot.restore(loaded.clone(), bump, rows.clone()).unwrap();
     let direct = replay.into_store(&store, bump, rows).unwrap();
     let (from_file, direct) = ((from_file, contents(&loaded)), (direct, contents(&kept)));

@@ -12,7 +12,7 @@ use crate::data_dir::{KnownMembers, log_progress};
 use crate::files::error::{At, fail};
 use crate::files::{Error, Layout, Result};
 use state_machine::ConsistentIndex;
-use backup::{BboltReader, Restored, SnapFile, snap_file_name};
+use snapshot::{BboltReader, Restored, SnapFile, snap_file_name};
 use state_machine::membership::{Cluster, Version};
 use model::{ClusterId, LogIndex, Term};
 use raft_engine::Configuration;
@@ -280,11 +280,11 @@ fn warn_of_differences(membership: &Membership, database: &Cluster) {
 }
 
 /// Returns a number of the bucket `meta`; 0 if it has no such row.
-fn number(database: &BboltReader, name: &str) -> backup::Result<u64> {
+fn number(database: &BboltReader, name: &str) -> snapshot::Result<u64> {
     let Some(row) = database.get("meta", name.as_bytes())? else {
         return Ok(0);
     };
-    let invalid = |row: Vec<u8>| backup::Error::Database(format!("{name} has {} bytes", row.len()));
+    let invalid = |row: Vec<u8>| snapshot::Error::Database(format!("{name} has {} bytes", row.len()));
     row.try_into().map(u64::from_be_bytes).map_err(invalid)
 }
 

@@ -4,7 +4,7 @@ use crate::data_dir::voters::configuration_of;
 use crate::files::error::At;
 use crate::files::{Error, Result};
 use state_machine::ConsistentIndex;
-use backup::{BboltReader, Restored};
+use snapshot::{BboltReader, Restored};
 use state_machine::membership::{Change, Cluster, RowFamily};
 use model::{LogIndex, MemberId, Revision, Term};
 use mvcc::Read;
@@ -37,7 +37,7 @@ pub fn awaits_raise(store: &mvcc::View) -> storage::Result<bool> {
     Ok(is_restored && has_row(SETTLED)?.is_none())
 }
 
-fn members_in(snapshot: &BboltReader) -> backup::Result<Vec<MemberId>> {
+fn members_in(snapshot: &BboltReader) -> snapshot::Result<Vec<MemberId>> {
     let (mut ids, mut members) = (Vec::new(), snapshot.rows("members")?);
     while let Some((id, _)) = members.next()? {
         ids.extend(source_members(id).into_iter().map(MemberId));

@@ -61,7 +61,7 @@ impl DataDir {
         let mut locks = Vec::from_iter(lock_member(&layout)?);
         let path = layout.database();
         let state = match open_existing(&path)? {
-            Some(file) if backup::is_placeholder(&file).at(&path)? => {
+            Some(file) if snapshot::is_placeholder(&file).at(&path)? => {
                 let identity = placeholder::read_identity(&file, &path)?;
                 check_complete(&layout, &options.open_store, identity.is_some())?;
                 State::Quorate(identity)
@@ -178,7 +178,7 @@ fn with_database(layout: &Layout, open_store: &StoreOpener, file: &File) -> Resu
     let by_etcd = log.inspection.written_last_by_etcd;
     // Only `snapshot save` appends a hash.
     let is_snapshot = || {
-        File::open(layout.database()).is_ok_and(|mut file| backup::verify_hash(&mut file, &|_, _| {}).is_ok())
+        File::open(layout.database()).is_ok_and(|mut file| snapshot::verify_hash(&mut file, &|_, _| {}).is_ok())
     };
     if !by_etcd && is_snapshot() {
         fail!(

@@ -6,7 +6,7 @@
 
 use crate::files::error::At;
 use crate::files::{Disk, Layout, Result};
-use backup::PLACEHOLDER_TEXT;
+use snapshot::PLACEHOLDER_TEXT;
 use model::{ClusterId, MemberId};
 use std::fs::File;
 use std::io::{Read, Write};

@@ -8,7 +8,7 @@ const LINE_BYTES: u64 = 64 << 20;
 const LINES_MAX: u64 = 20;
 
 /// Returns a callback that logs the progress of one step.
-pub fn log_progress(step: &'static str) -> backup::Progress {
+pub fn log_progress(step: &'static str) -> snapshot::Progress {
     let logged = AtomicU64::new(0);
     Box::new(move |bytes, total| {
         if is_due(&logged, bytes, total) {

@@ -15,7 +15,7 @@ use crate::files::error::{At, fail};
 use crate::files::layout::Layout;
 use crate::files::{Disk, Result};
 use state_machine::ConsistentIndex;
-use backup::{BboltReader, Steps};
+use snapshot::{BboltReader, Steps};
 use state_machine::membership::{Member, Version};
 use model::{LogIndex, Request, Revision};
 use raft_engine::consensus::HardState;
@@ -141,7 +141,7 @@ fn write_snapshot(
     progress: Steps,
 ) -> Result<PathBuf> {
     let view = store.keys.view();
-    let source = backup::Source {
+    let source = snapshot::Source {
         view: &view,
         applied: (store.applied.index, store.applied.term),
         configuration: &store.applied.configuration,
@@ -152,11 +152,11 @@ fn write_snapshot(
         },
     };
     let measuring = progress("measuring");
-    let pages = backup::compute_layout(&source).at(&store.path)?;
+    let pages = snapshot::compute_layout(&source).at(&store.path)?;
     drop(measuring);
     let writing = progress("writing");
     let database = disk.write_unfinished(&layout.database(), |file| {
-        backup::write_with_progress(&source, pages, file, &writing).map_err(io::Error::other)
+        snapshot::write_with_progress(&source, pages, file, &writing).map_err(io::Error::other)
     })?;
     drop(writing);
     verify(&database, store, progress)?;
@@ -164,7 +164,7 @@ fn write_snapshot(
     let members: Vec<_> = store.cluster.members().map(Member::to_pb).collect();
     let removed: Vec<_> = store.cluster.removed().collect();
     let v2_store = state_machine::membership::v2_store(&members, &removed, &version.to_string(), source.applied.0.0);
-    let (name, contents) = backup::snap_file(&source, v2_store);
+    let (name, contents) = snapshot::snap_file(&source, v2_store);
     disk.replace_file(&layout.snap().join(name), &contents)?;
     Ok(database)
 }

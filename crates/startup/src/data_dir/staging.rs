@@ -14,7 +14,7 @@ use crate::data_dir::{NewMember, StoreOpener, placeholder};
 use crate::files::disk::{open_existing, unfinished_name};
 use crate::files::error::{At, fail};
 use crate::files::{Disk, Layout, Result};
-use backup::BboltReader;
+use snapshot::BboltReader;
 use support::seeded_bugs::seeded_bug;
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -250,7 +250,7 @@ fn is_empty(layout: &Layout) -> Result<bool> {
 fn has_state(layout: &Layout) -> Result<bool> {
     let database = layout.database();
     let has_database = match open_existing(&database)? {
-        Some(file) => !backup::is_placeholder(&file).at(&database)?,
+        Some(file) => !snapshot::is_placeholder(&file).at(&database)?,
         None => false,
     };
     let own = [unfinished_name(&database), database];

@@ -12,7 +12,7 @@ use crate::data_dir::take_over::check_identity;
 use crate::data_dir::{DataDir, Disk, Result, StoreOpener};
 use crate::files::error::{At, fail};
 use crate::files::layout::Layout;
-use backup::Steps;
+use snapshot::Steps;
 use support::seeded_bugs::seeded_bug;
 use std::path::{Path, PathBuf};
 use storage::{ColumnFamily, rows};

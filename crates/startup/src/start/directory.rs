@@ -438,7 +438,7 @@ pub(crate) fn remove_empty_log(settings: &Settings, disk: &Disk, identity: Ident
         let layout = settings.layout();
         let database = open_existing(&layout.database())?;
         if let Some(file) = &database
-            && !backup::is_placeholder(file).at(&layout.database())?
+            && !snapshot::is_placeholder(file).at(&layout.database())?
         {
             return Ok(());
         }

@@ -103,7 +103,7 @@ fn may_repair(settings: &Settings) -> bool {
 /// Returns whether the data directory has no database of etcd, which could be newer than the store.
 fn is_quorates(settings: &Settings) -> bool {
     match std::fs::File::open(settings.layout().database()) {
-        Ok(file) => backup::is_placeholder(&file).unwrap_or(false),
+        Ok(file) => snapshot::is_placeholder(&file).unwrap_or(false),
         Err(error) => error.kind() == std::io::ErrorKind::NotFound,
     }
 }

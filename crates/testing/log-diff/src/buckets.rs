@@ -1,6 +1,6 @@
 //! Comparison of two databases, row by row.
 
-use backup::BboltReader;
+use snapshot::BboltReader;
 use std::collections::BTreeMap;
 use std::path::Path;
 

@@ -138,15 +138,15 @@ impl Replica {
     pub fn back_up(&self, path: &Path) -> anyhow::Result<()> {
         let view = self.machine.applied_state().store.view();
         let applied = self.machine.applied();
-        let source = backup::Source {
+        let source = snapshot::Source {
             view: &view,
             applied: (applied.index, applied.term),
             configuration: &applied.configuration,
             version: "",
         };
-        let layout = backup::compute_layout(&source)?;
+        let layout = snapshot::compute_layout(&source)?;
         let mut file = BufWriter::new(File::create(path)?);
-        backup::write(&source, layout, &mut file)?;
+        snapshot::write(&source, layout, &mut file)?;
         file.flush()?;
         Ok(())
     }

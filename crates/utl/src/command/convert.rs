@@ -102,7 +102,7 @@ fn unless_stuck<T: Send + 'static>(
 }
 
 /// Shows a step as a bar, or without a terminal as a line.
-fn step(label: &'static str) -> backup::Progress {
+fn step(label: &'static str) -> snapshot::Progress {
     if !ctl::progress::is_visible() {
         log("info", "converting the store", &[("step", label)]);
     }

@@ -39,7 +39,7 @@ fn hash(path: &Path, revision: Revision, timeout: Duration, engines: Engines) ->
     };
     let database = open_database(&file, timeout)?.with_progress(progress::bar("hashing"));
     database.hash_kv(revision).map_err(|error| match error {
-        backup::Error::Keys(error) => to_failure(error),
+        snapshot::Error::Keys(error) => to_failure(error),
         error => Failure::error(error),
     })
 }

@@ -5,7 +5,7 @@ mod target;
 use crate::cli::{NewMember, Restore};
 use crate::directory::open_database;
 use crate::{Result, log, progress, source};
-use backup::{BboltReader, Progress, Restored};
+use snapshot::{BboltReader, Progress, Restored};
 use ctl::Failure;
 use ctl::print::Summary;
 use state_machine::membership::{Cluster, InitialCluster, check_urls};
@@ -152,10 +152,10 @@ pub(crate) fn open(
     ))
 }
 
-type Explain<'a> = &'a dyn Fn(backup::Error) -> Failure;
+type Explain<'a> = &'a dyn Fn(snapshot::Error) -> Failure;
 
 /// Verifies the hash of a snapshot on another thread, because that can take as long as the restore.
-struct HashCheck<'a>(Option<JoinHandle<backup::Result<()>>>, Explain<'a>);
+struct HashCheck<'a>(Option<JoinHandle<snapshot::Result<()>>>, Explain<'a>);
 
 impl<'a> HashCheck<'a> {
     fn start(path: &Path, is_skipped: bool, explain: Explain<'a>) -> Result<HashCheck<'a>> {
@@ -166,8 +166,8 @@ impl<'a> HashCheck<'a> {
             let reason = ctl::go::io_error(&error);
             Failure::error(format!("open {}: {reason}", path.display()))
         })?;
-        backup::hashed_bytes(&file).map_err(explain)?;
-        let thread = std::thread::Builder::new().spawn(move || backup::verify_hash(&mut file, &|_, _| {}));
+        snapshot::hashed_bytes(&file).map_err(explain)?;
+        let thread = std::thread::Builder::new().spawn(move || snapshot::verify_hash(&mut file, &|_, _| {}));
         let thread = thread.map_err(|error| Failure::error(format!("cannot start a thread: {error}")))?;
         Ok(HashCheck(Some(thread), explain))
     }
@@ -188,7 +188,7 @@ impl<'a> HashCheck<'a> {
 fn open_checked(
     path: &Path,
     timeout: Duration,
-    check: fn(&BboltReader, Progress) -> backup::Result<Vec<String>>,
+    check: fn(&BboltReader, Progress) -> snapshot::Result<Vec<String>>,
 ) -> Result<BboltReader> {
     let database = open_database(path, timeout)?;
     let wrong = check(&database, progress::bar("checking")).map_err(Failure::error)?;

@@ -39,22 +39,22 @@ pub fn run(flags: &Status, timeout: Duration) -> Result<Summary> {
 /// The structure of the database does not reveal a changed key or value.
 fn verify_checksum(path: &Path) -> Result {
     let verified = File::open(path)
-        .map_err(backup::Error::Read)
-        .and_then(|mut file| backup::verify_hash(&mut file, &progress::bar("verifying")));
+        .map_err(snapshot::Error::Read)
+        .and_then(|mut file| snapshot::verify_hash(&mut file, &progress::bar("verifying")));
     match verified {
-        Err(backup::Error::NoHash) if path.metadata().is_ok_and(|file| file.len() % SECTOR_BYTES != 0) => {
+        Err(snapshot::Error::NoHash) if path.metadata().is_ok_and(|file| file.len() % SECTOR_BYTES != 0) => {
             Err(Failure::error(format!(
                 "snapshot file integrity check failed. {} is damaged: it was cut off, or something was appended to it",
                 path.display()
             )))
         }
-        Err(backup::Error::NoHash) => {
+        Err(snapshot::Error::NoHash) => {
             let message = "the file has no checksum, so its contents were not verified; it is a copy of a database, or a \
                            snapshot that was cut off";
             log("warn", message, &[("path", &path.display().to_string())]);
             Ok(())
         }
-        Err(backup::Error::Hash { .. }) => Err(Failure::error(format!(
+        Err(snapshot::Error::Hash { .. }) => Err(Failure::error(format!(
             "snapshot file integrity check failed. {} is damaged: it does not match its SHA-256 checksum",
             path.display()
         ))),

@@ -89,9 +89,9 @@ impl Evidence {
 
     fn read(&mut self, dirs: &Dirs, machine: &Machine) -> Result {
         self.note(read_plan(dirs).map_or(0, |plan| plan.revision));
-        if let Some(path) = backup::etcd_database(&dirs.data).map_err(at(&dirs.data))? {
+        if let Some(path) = snapshot::etcd_database(&dirs.data).map_err(at(&dirs.data))? {
             // An import would take long, and no entry of etcd adds more than one revision.
-            let position = backup::BboltReader::open(&path).and_then(|database| database.position());
+            let position = snapshot::BboltReader::open(&path).and_then(|database| database.position());
             let (revision, _) = position.map_err(Failure::error)?;
             self.note(revision.0);
             self.note(revision.0.saturating_add(read_log(dirs)?.entries.len() as i64));

@@ -71,7 +71,7 @@ fn export(dirs: &Dirs, work: &Path, output: &Path, engines: Engines) -> Result<S
         .cluster()
         .version()
         .filter(|version| *version >= Version::new(3, 6));
-    let source = backup::Source {
+    let source = snapshot::Source {
         view: &state.applied_state().store.view(),
         applied: (applied.index, applied.term),
         configuration: &applied.configuration,
@@ -89,7 +89,7 @@ fn export(dirs: &Dirs, work: &Path, output: &Path, engines: Engines) -> Result<S
     ))
 }
 
-fn write(source: &backup::Source<'_>, path: &Path) -> backup::Result<()> {
+fn write(source: &snapshot::Source<'_>, path: &Path) -> snapshot::Result<()> {
     let mut file = File::options()
         .read(true)
         .write(true)
@@ -97,9 +97,9 @@ fn write(source: &backup::Source<'_>, path: &Path) -> backup::Result<()> {
         .mode(0o600)
         .open(path)?;
     let measuring = progress::bar("measuring");
-    let layout = backup::compute_layout(source)?;
+    let layout = snapshot::compute_layout(source)?;
     drop(measuring);
-    backup::write_with_progress(source, layout, &mut file, &progress::bar("writing"))?;
-    backup::append_hash(&mut file, &progress::bar("hashing"))?;
+    snapshot::write_with_progress(source, layout, &mut file, &progress::bar("writing"))?;
+    snapshot::append_hash(&mut file, &progress::bar("hashing"))?;
     Ok(file.sync_all()?)
 }

@@ -10,7 +10,7 @@ use super::swap::Old;
 use super::voters::{self, Listed, Recorded};
 use crate::backup_cli::Source;
 use crate::{Result, cli, log, progress, source};
-use backup::{BboltReader, Restored};
+use snapshot::{BboltReader, Restored};
 use ctl::Failure;
 use ctl::print::Summary;
 use state_machine::membership::{Cluster, InitialCluster};
@@ -210,9 +210,9 @@ fn voters_digest(voters: &InitialCluster) -> u16 {
 }
 
 /// etcd's message suggests turning the check off, which is rarely the remedy.
-fn explain_missing_hash(path: &Path, error: backup::Error) -> Failure {
+fn explain_missing_hash(path: &Path, error: snapshot::Error) -> Failure {
     match error {
-        backup::Error::NoHash => Failure::error(format!(
+        snapshot::Error::NoHash => Failure::error(format!(
             "{} does not end with a hash, so it is truncated or not a snapshot. Only a file copied from etcd's data \
              directory needs --skip-hash-check",
             path.display()

@@ -7,7 +7,7 @@ use super::swap::Dirs;
 use crate::engine::Engine;
 use crate::{Result, progress, shadow};
 use state_machine::{Client, StateMachine};
-use backup::BboltReader;
+use snapshot::BboltReader;
 use ctl::Failure;
 use state_machine::membership::{Change, ChangeKind, Raise, SiteChange};
 use model::{ClusterId, LogIndex, MemberId, Term};
@@ -27,7 +27,7 @@ pub(super) struct Stopped {
 /// Returns whether a directory has a store, or a database of etcd.
 pub(super) fn has_data(dirs: &Dirs) -> bool {
     !matches!(startup::data_dir::current_store(&dirs.data), Ok(None))
-        || !matches!(backup::etcd_database(&dirs.data), Ok(None))
+        || !matches!(snapshot::etcd_database(&dirs.data), Ok(None))
 }
 
 pub(super) fn read_log(dirs: &Dirs) -> Result<wal::Recovered> {
@@ -39,7 +39,7 @@ impl Stopped {
     /// Opens the store, or imports etcd's database, with temporary files in `work`.
     pub(crate) fn open(dirs: &Dirs, work: &Path, engines: Engines) -> Result<Stopped> {
         let dir = tempfile::tempdir_in(work).map_err(at(work))?;
-        let backend = if let Some(path) = backup::etcd_database(&dirs.data).map_err(at(&dirs.data))? {
+        let backend = if let Some(path) = snapshot::etcd_database(&dirs.data).map_err(at(&dirs.data))? {
             let backend = Engine::temporary(engines)
                 .open(dir.path())
                 .map_err(Failure::error)?;

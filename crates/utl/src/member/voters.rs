@@ -55,7 +55,7 @@ impl Recorded {
     }
 
     /// A restore does not need the old members, so it also works if they are unreadable.
-    pub(super) fn of_snapshot(snapshot: &backup::BboltReader) -> Option<Recorded> {
+    pub(super) fn of_snapshot(snapshot: &snapshot::BboltReader) -> Option<Recorded> {
         let mut members: Vec<Member> = Vec::new();
         let mut rows = snapshot.rows("members").ok()?;
         while let Some((_, json)) = rows.next().ok()? {

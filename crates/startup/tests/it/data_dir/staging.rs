@@ -2,7 +2,7 @@
 
 use super::machine::{IDENTITY, Machine, copy_files};
 use super::quorate::{etcd_directory, open_store};
-use backup::BboltReader;
+use snapshot::BboltReader;
 use startup::data_dir::{Disk, Error, NewMember, Staging, StagingBug, StoreOpener};
 use std::fs;
 use std::sync::Arc;

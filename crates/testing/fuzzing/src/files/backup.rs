@@ -1,6 +1,6 @@
 //! Database files: snapshots of etcd, or files that claim to be such.
 
-use backup::BboltReader;
+use snapshot::BboltReader;
 use model::Revision;
 use std::sync::Arc;
 use storage::Batch;
@@ -22,7 +22,7 @@ pub(crate) fn run(data: &[u8]) -> bool {
 
 fn read(bytes: &[u8]) -> bool {
     let mut file = crate::scratch::unnamed(bytes);
-    let whole = backup::verify_hash(&mut file, &|_, _| {}).is_ok();
+    let whole = snapshot::verify_hash(&mut file, &|_, _| {}).is_ok();
     let Ok(database) = BboltReader::read(file) else {
         return whole;
     };

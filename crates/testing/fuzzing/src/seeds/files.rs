@@ -105,15 +105,15 @@ pub(super) fn rows() -> Seeds {
 pub(super) fn backup() -> Seeds {
     let (_, machine) = machine();
     let view = machine.applied_state().store.view();
-    let source = backup::Source {
+    let source = snapshot::Source {
         view: &view,
         applied: (LogIndex(20), Term(1)),
         configuration: &[],
         version: "3.7.0",
     };
-    let plan = backup::compute_layout(&source).expect("memory does not fail");
+    let plan = snapshot::compute_layout(&source).expect("memory does not fail");
     let mut file = Vec::new();
-    backup::write(&source, plan, &mut file).expect("memory does not fail");
+    snapshot::write(&source, plan, &mut file).expect("memory does not fail");
     vec![("database", crate::files::backup::compress(&file))]
 }
 

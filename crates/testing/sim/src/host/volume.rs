@@ -302,7 +302,7 @@ impl Volume {
         );
         data_dir::create_for_restore(&self.dir)?;
         member.fill_store(
-            &backup::BboltReader::open(snapshot)?,
+            &snapshot::BboltReader::open(snapshot)?,
             self.opener()(&unfinished)?,
             bump,
             data_dir::NextRevision::ByLeader,

@@ -291,7 +291,7 @@ impl Operator<'_> {
         else {
             return Ok(());
         };
-        let source = backup::Source {
+        let source = snapshot::Source {
             view: &source.view,
             applied: source.applied,
             configuration: &source.configuration,
@@ -299,9 +299,9 @@ impl Operator<'_> {
         };
         let (path, layout) = (
             self.sim.new_path(),
-            backup::compute_layout(&source).map_err(text)?,
+            snapshot::compute_layout(&source).map_err(text)?,
         );
-        backup::write(&source, layout, &mut fs::File::create(&path).map_err(text)?).map_err(text)?;
+        snapshot::write(&source, layout, &mut fs::File::create(&path).map_err(text)?).map_err(text)?;
         self.snapshots.push(path);
         Ok(())
     }

@@ -15,7 +15,7 @@ use crate::oracle::Violation;
 use crate::oracle::text;
 use crate::world::time::SECOND;
 use state_machine::ConsistentIndex;
-use backup::BboltReader;
+use snapshot::BboltReader;
 use state_machine::membership::{Cluster, Member};
 use model::{ClusterId, LogIndex, MemberId, Term};
 use node::Handle;

@@ -139,7 +139,7 @@ impl Target {
     fn has_only_unfinished(&self) -> bool {
         // The placeholder names its member from the first start on. etcd's database has the same name, and can be large.
         let is_unused_placeholder = |name: &str, path: &Path| {
-            let text = backup::PLACEHOLDER_TEXT.as_bytes();
+            let text = snapshot::PLACEHOLDER_TEXT.as_bytes();
             let is_short = fs::metadata(path).is_ok_and(|file| file.len() <= text.len() as u64);
             name.starts_with("db") && is_short && fs::read(path).is_ok_and(|found| text.starts_with(&found))
         };

@@ -4,7 +4,7 @@ use crate::backup_cli::RestorePrefix;
 use crate::directory::open_database;
 use crate::point_cli::Point;
 use crate::{Result, log, progress};
-use backup::BboltReader;
+use snapshot::BboltReader;
 use bytes::Bytes;
 use ctl::Failure;
 use model::KeyRange;
@@ -58,9 +58,9 @@ pub(super) fn read(flags: &RestorePrefix, range: &KeyRange) -> Result<(Sorted, i
 fn open(path: &Path) -> Result<BboltReader> {
     let database = open_database(path, LOCK_TIMEOUT)?;
     let mut file = File::open(path).map_err(Failure::io)?;
-    match backup::verify_hash(&mut file, &progress::bar("verifying")) {
+    match snapshot::verify_hash(&mut file, &progress::bar("verifying")) {
         // A copy of etcd's member/snap/db has none, and may be all that the user has.
-        Err(backup::Error::NoHash) => log(
+        Err(snapshot::Error::NoHash) => log(
             "warn",
             "the file has no hash, so only its structure is checked",
             &[],

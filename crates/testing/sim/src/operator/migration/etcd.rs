@@ -2,7 +2,7 @@
 
 use crate::host::volume::Volume;
 use crate::host::writes::{Writes, number};
-use backup::BboltReader;
+use snapshot::BboltReader;
 use bytes::Bytes;
 use state_machine::membership::{Cluster, Member};
 use model::pb::mvccpb::KeyValue;
@@ -221,7 +221,7 @@ impl Etcd {
         let configuration = configuration.encode();
         let members: Vec<_> = cluster.members().map(Member::to_pb).collect();
         let v2_store = state_machine::membership::v2_store(&members, &Vec::from_iter(cluster.removed()), "", 0);
-        let (name, contents) = backup::snap_file(&source(state, &configuration), v2_store);
+        let (name, contents) = snapshot::snap_file(&source(state, &configuration), v2_store);
         fs::write(self.snap.join(name), contents)?;
         let snapshot = Snapshot {
             index: index.0,
@@ -263,8 +263,8 @@ fn read_database(path: &Path) -> Outcome<(u64, Writes)> {
     Ok((database.applied()?.0.0, writes))
 }
 
-fn source<'a>(state: &State<'a>, configuration: &'a [u8]) -> backup::Source<'a> {
-    backup::Source {
+fn source<'a>(state: &State<'a>, configuration: &'a [u8]) -> snapshot::Source<'a> {
+    snapshot::Source {
         view: state.view,
         applied: state.applied,
         configuration,
@@ -280,6 +280,6 @@ pub fn write_database(state: &State<'_>, path: &Path) -> Outcome {
     };
     let (outdated, mut file) = (outdated.encode(), Vec::new());
     let source = source(state, &outdated);
-    backup::write(&source, backup::compute_layout(&source)?, &mut file)?;
+    snapshot::write(&source, snapshot::compute_layout(&source)?, &mut file)?;
     Ok(fs::write(path, file)?)
 }

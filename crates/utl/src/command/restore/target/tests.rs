@@ -93,7 +93,7 @@ fn interrupt_and_retry(wal_dir: Option<&str>, end: End) {
 
 /// Tries data of a member in all combinations with what a restore leaves.
 fn keep_data() {
-    let used = format!("{}member 1\ncluster 2\n", backup::PLACEHOLDER_TEXT);
+    let used = format!("{}member 1\ncluster 2\n", snapshot::PLACEHOLDER_TEXT);
     let data = [
         ("member/snap/db", &used[..]),
         ("member/snap/db", "etcd's database"),

@@ -1,6 +1,6 @@
 //! A strict reader of bbolt files, independent of the crate's own.
 
-use backup::Source;
+use snapshot::Source;
 use model::{LogIndex, Term};
 use mvcc::View;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,9 +30,9 @@ pub fn back_up_with(view: &View, configuration: &[u8]) -> Database {
         configuration,
         version: "3.7.0",
     };
-    let layout = backup::compute_layout(&source).unwrap();
+    let layout = snapshot::compute_layout(&source).unwrap();
     let mut file = Vec::new();
-    backup::write(&source, layout, &mut file).unwrap();
+    snapshot::write(&source, layout, &mut file).unwrap();
     assert_eq!(file.len() as u64, layout.bytes());
     Database::open(file)
 }

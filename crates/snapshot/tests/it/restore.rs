@@ -3,7 +3,7 @@
 use crate::database::back_up_with;
 use state_machine::{ConsistentIndex, Options, StateMachine};
 use state_machine::auth::Tokens;
-use backup::{BboltReader, Error};
+use snapshot::{BboltReader, Error};
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, Command, KeyRange, LogIndex, Request, Revision, Term};
 use mvcc::Read;
@@ -219,7 +219,7 @@ fn import_keeps_members_and_the_position_in_the_log() {
 fn an_etcd_database_next_to_a_store_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let member = dir.path().join("member");
-    let found = || backup::etcd_database(dir.path()).unwrap();
+    let found = || snapshot::etcd_database(dir.path()).unwrap();
     assert_eq!(found(), None);
     std::fs::create_dir_all(member.join("snap")).unwrap();
     std::fs::write(member.join("snap/db"), "").unwrap();
@@ -281,15 +281,15 @@ fn a_snapshot_with_a_wrong_hash_is_rejected() {
     use sha2::{Digest, Sha256};
     let mut bytes = Source::full().bytes();
     assert!(matches!(
-        backup::verify_hash(&mut file(&bytes), &|_, _| {}),
+        snapshot::verify_hash(&mut file(&bytes), &|_, _| {}),
         Err(Error::NoHash)
     ));
     let hash = Sha256::digest(&bytes);
     bytes.extend_from_slice(&hash);
-    backup::verify_hash(&mut file(&bytes), &|_, _| {}).unwrap();
+    snapshot::verify_hash(&mut file(&bytes), &|_, _| {}).unwrap();
     assert_eq!(database(&bytes).check().unwrap(), [""; 0]);
     bytes[5000] ^= 1;
-    let error = backup::verify_hash(&mut file(&bytes), &|_, _| {})
+    let error = snapshot::verify_hash(&mut file(&bytes), &|_, _| {})
         .unwrap_err()
         .to_string();
     assert!(error.starts_with("expected sha256 ["), "{error}");

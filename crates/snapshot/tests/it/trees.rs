@@ -134,20 +134,20 @@ fn an_empty_key_is_an_error() {
     batch.put(ColumnFamily::Auth, "user/", Bytes::new());
     backend.write(batch).unwrap();
     let (store, _) = Store::open(Arc::new(backend), Options::default()).unwrap();
-    let source = backup::Source {
+    let source = snapshot::Source {
         view: &store.view(),
         applied: Default::default(),
         configuration: &[],
         version: "",
     };
-    let result = backup::compute_layout(&source);
-    assert!(matches!(result, Err(backup::Error::Corrupt(_))));
+    let result = snapshot::compute_layout(&source);
+    assert!(matches!(result, Err(snapshot::Error::Corrupt(_))));
 }
 
 /// The fault: meta pages that do not match the other pages. The backup would be found corrupt only when it is needed.
 #[test]
 fn the_layout_of_another_store_is_an_error() {
-    let layout_of = |rows: Rows, layout: Option<backup::FileLayout>| {
+    let layout_of = |rows: Rows, layout: Option<snapshot::FileLayout>| {
         let backend = MemoryBackend::new();
         let mut batch = Batch::new();
         for (key, value) in rows {
@@ -155,20 +155,20 @@ fn the_layout_of_another_store_is_an_error() {
         }
         backend.write(batch).unwrap();
         let (store, _) = Store::open(Arc::new(backend), Options::default()).unwrap();
-        let source = backup::Source {
+        let source = snapshot::Source {
             view: &store.view(),
             applied: Default::default(),
             configuration: &[],
             version: "",
         };
-        let own = backup::compute_layout(&source).unwrap();
+        let own = snapshot::compute_layout(&source).unwrap();
         (
             own,
-            backup::write(&source, layout.unwrap_or(own), &mut std::io::sink()),
+            snapshot::write(&source, layout.unwrap_or(own), &mut std::io::sink()),
         )
     };
     let (layout, result) = layout_of(many(500, 10, 10), None);
     result.unwrap();
     let (_, result) = layout_of(many(1000, 10, 10), Some(layout));
-    assert!(matches!(result, Err(backup::Error::Corrupt(_))));
+    assert!(matches!(result, Err(snapshot::Error::Corrupt(_))));
 }
