@@ -1,7 +1,7 @@
 //! Configuration of a gateway.
 
 use admission::client_limits;
-use attribution::pb::{Observations, ObservationsRequest};
+use node::attribution::pb::{Observations, ObservationsRequest};
 use console::pb::MemberHealth;
 use console::pb::MemberStatus;
 use telemetry::traces::Tracer;

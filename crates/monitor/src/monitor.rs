@@ -6,7 +6,7 @@ use crate::recorded::Recorded;
 use crate::services::Services;
 use crate::system::time_ms;
 use admission::memory::MemoryAccount;
-use attribution::pb::RejectedClient;
+use node::attribution::pb::RejectedClient;
 use console::pb::{MemberHealth, MemberStatus, MethodCalls};
 use model::MemberId;
 use node::BoxFuture;

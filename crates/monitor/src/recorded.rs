@@ -3,7 +3,7 @@
 use crate::gauges::Gauges;
 use crate::monitor::Monitor;
 use crate::system::time_ms;
-use attribution::pb::RejectedClient;
+use node::attribution::pb::RejectedClient;
 use console::pb::{Change, ClientLoad, RevisionTime};
 use timeline::{Changes, Event, Events, MemberSeries, RecentEvents, RevisionTimes, Series};
 

@@ -98,6 +98,7 @@ mod space;
 mod state;
 mod store;
 mod tasks;
+pub mod attribution;
 
 #[doc(hidden)]
 pub use engine::effects::FullStoreBug;

@@ -13,7 +13,7 @@ use crate::status::{rejected, status};
 use crate::transport::client::Phase;
 use admission::client_identity::ClientIdentity;
 use admission::memory::{Charge, ConnectionMemory};
-use attribution::{LeaseClient, Usage};
+use node::attribution::{LeaseClient, Usage};
 use futures::Stream;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Rejection};

@@ -12,7 +12,7 @@ use admission::memory::ConnectionMemory;
 use api::etcdserverpb::kv_server;
 use api::outcome::Outcome;
 use state_machine::{txn, validate};
-use attribution::Usage;
+use node::attribution::Usage;
 use futures::StreamExt;
 use model::Rejection;
 use model::pb::etcdserverpb as pb;

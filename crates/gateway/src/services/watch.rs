@@ -94,7 +94,7 @@ struct WatchStream {
     credentials: Credentials,
     library: Library,
     /// The client, as the list of a key's watchers shows it.
-    owner: Arc<attribution::LeaseClient>,
+    owner: Arc<node::attribution::LeaseClient>,
     client: Option<Arc<ClientIdentity>>,
     /// `None` once the client has half-closed the call. It can still receive responses.
     requests: Option<Streaming<pb::WatchRequest>>,

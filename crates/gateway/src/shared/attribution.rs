@@ -3,7 +3,7 @@
 use super::Shared;
 use admission::client_identity::ClientIdentity;
 use api::outcome::Outcome;
-use attribution::{LeaseClient, Load, Sampler, Source, Usage, pb};
+use node::attribution::{LeaseClient, Load, Sampler, Source, Usage, pb};
 use bytes::Bytes;
 use model::LeaseId;
 use model::pb::mvccpb::Event;

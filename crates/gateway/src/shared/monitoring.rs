@@ -5,7 +5,7 @@ use super::opening::Opening;
 use crate::options::StatusExchange;
 use crate::transport::client::Phase;
 use admission::memory::MemoryAccount;
-use attribution::pb::{ObservationsRequest, RejectedClient};
+use node::attribution::pb::{ObservationsRequest, RejectedClient};
 use console::pb::{MemberHealth, MemberStatus, MethodCalls};
 use model::MemberId;
 use monitor::ClientCertificates;

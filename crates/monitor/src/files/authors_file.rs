@@ -1,7 +1,7 @@
 //! The format of `member/authors`, which keeps the authors and times of revisions over a restart: a protobuf message,
 //! followed by its SHA-256.
 
-use attribution::SavedAuthor;
+use node::attribution::SavedAuthor;
 use state_machine::lineage::{Lineage, Relation};
 use prost::Message;
 use sha2::{Digest, Sha256};

@@ -8,7 +8,7 @@ mod census;
 mod tests;
 
 use crate::monitor::Monitor;
-use attribution::pb::leased_key::Origin;
+use node::attribution::pb::leased_key::Origin;
 use census::Census;
 pub(crate) use census::Services;
 use model::KeyRange;
@@ -89,7 +89,7 @@ fn may_be_instance(monitor: &Monitor, version: FoundVersion<'_>) -> mvcc::Result
     if lease == 0 {
         return Ok(false);
     }
-    if attribution::lock_name(version.key(), lease).is_none() {
+    if node::attribution::lock_name(version.key(), lease).is_none() {
         return Ok(true);
     }
     let origin = monitor.node.ledger().lock().origin(version.key());

@@ -1,7 +1,7 @@
 //! What this member knows by itself about the authors of changes.
 
 use super::Handle;
-use attribution::Ledger;
+use crate::attribution::Ledger;
 use parking_lot::Mutex;
 
 impl Handle {

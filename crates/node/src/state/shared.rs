@@ -21,7 +21,7 @@ use crate::space::store_quota::StoreQuota;
 use crate::store::ActiveStore;
 use crate::{Caller, Options, Resources, Result};
 use state_machine::AppliedState;
-use attribution::{Ledger, Limits};
+use crate::attribution::{Ledger, Limits};
 use model::pb::etcdserverpb::AlarmType;
 use model::{ClusterId, MemberId, Rejection};
 use startup::Fault;

@@ -10,3 +10,4 @@ mod scenarios;
 mod single;
 mod slow_store;
 mod traces;
+mod attribution;

@@ -4,7 +4,7 @@ use crate::services::console::call::Call;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
 use state_machine::changes::Operation;
-use attribution::pb;
+use node::attribution::pb;
 use model::KeyRange;
 use model::pb::etcdserverpb::RangeRequest;
 use monitor::time_ms;

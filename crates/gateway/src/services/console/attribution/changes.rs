@@ -4,7 +4,7 @@ use super::local::{self, Local};
 use crate::services::console::call::Call;
 use crate::shared::Shared;
 use crate::status::{rejected, status};
-use attribution::pb;
+use node::attribution::pb;
 use model::KeyRange;
 use node::Caller;
 use restore_prefix::{PreviewLimits, RollbackError, WORKING_BYTES};

@@ -5,7 +5,7 @@ use super::local::{self, Local};
 use crate::services::console::call::Call;
 use crate::shared::Shared;
 use crate::status::rejected;
-use attribution::pb;
+use node::attribution::pb;
 use key_file::{ParserLimits, PreviewError, Upload};
 use std::sync::Arc;
 use tonic::{Code, Status};

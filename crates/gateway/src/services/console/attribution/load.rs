@@ -4,7 +4,7 @@ use super::observations;
 use crate::shared::Shared;
 use crate::status::status;
 use admission::memory::ConnectionMemory;
-use attribution::{fold_prefixes, pb, sum_rows, top_rows};
+use node::attribution::{fold_prefixes, pb, sum_rows, top_rows};
 use model::KeyRange;
 use std::sync::Arc;
 use tonic::{Request, Status};

@@ -6,7 +6,7 @@ use crate::shared::Shared;
 use crate::shared::query_thread::lower_priority;
 use crate::status::status;
 use admission::memory::Charge;
-use attribution::pb;
+use node::attribution::pb;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest};
 use model::{KeyRange, LeaseId, Rejection, Revision, RevisionKey};
 use mvcc::{KeyChange, Kv, Read};

@@ -3,8 +3,8 @@
 use super::observations;
 use crate::services::console::call::Call;
 use crate::shared::Shared;
-use attribution::pb::leased_key::Origin;
-use attribution::{lock_name, pb};
+use node::attribution::pb::leased_key::Origin;
+use node::attribution::{lock_name, pb};
 use bytes::Bytes;
 use console::pb::{LockClaim, LockQueue, LocksRequest, LocksResponse};
 use console::{Leases, Query, QueryError};

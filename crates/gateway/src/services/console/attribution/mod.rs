@@ -23,7 +23,7 @@ pub(crate) use observations::observations_for_peer;
 
 use super::Console;
 use api::quorate::attribution::v1::attribution_server::Attribution;
-use attribution::pb;
+use node::attribution::pb;
 use tonic::{Request, Response, Status, async_trait};
 #[cfg(feature = "console")]
 use {super::call::Call, console::Query};

@@ -1,8 +1,8 @@
 //! Collects what the members have seen of their clients. They exchange this only to answer a query.
 
 use crate::shared::Shared;
-use attribution::pb::key_watcher::State;
-use attribution::{LeaseClient, pb};
+use node::attribution::pb::key_watcher::State;
+use node::attribution::{LeaseClient, pb};
 use futures::future::join_all;
 use model::{EventKind, LeaseId, LogIndex, Revision};
 use monitor::time_ms;

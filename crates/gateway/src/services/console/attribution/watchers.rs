@@ -5,7 +5,7 @@ use crate::services::console::call::Call;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
 use crate::status::status;
-use attribution::pb;
+use node::attribution::pb;
 use model::KeyRange;
 use model::pb::etcdserverpb::RangeRequest;
 use mvcc::Kv;

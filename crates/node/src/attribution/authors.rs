@@ -3,8 +3,8 @@
 //! Each author has its own list, and the longest list is trimmed first. A busy application therefore cannot push out the
 //! setting that someone changed last week.
 
-use crate::bugs::LedgerBug;
-use crate::names::shorten;
+use crate::attribution::bugs::LedgerBug;
+use crate::attribution::names::shorten;
 use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 

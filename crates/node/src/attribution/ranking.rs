@@ -1,6 +1,6 @@
 //! The heavy hitters among any number of names: a Misra-Gries summary for each figure, in one table.
 
-use crate::bugs::LoadBug;
+use crate::attribution::bugs::LoadBug;
 use model::pb::quorate::attribution::v1 as pb;
 use support::seeded_bugs::seeded_bug;
 use std::collections::HashMap;

@@ -3,8 +3,8 @@
 //! Renewals reach the leader without their clients, so a query asks all members and takes the latest request. That costs
 //! nothing while nobody asks, and survives an election.
 
-use crate::bugs::LedgerBug;
-use crate::names::{Party, shorten};
+use crate::attribution::bugs::LedgerBug;
+use crate::attribution::names::{Party, shorten};
 use support::fair_table::Shares;
 use model::LeaseId;
 use model::pb::quorate::attribution::v1 as pb;

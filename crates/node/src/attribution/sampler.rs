@@ -1,6 +1,6 @@
 //! Chooses the requests that are counted, so that the others cost only a few instructions.
 
-use crate::ranking::Usage;
+use crate::attribution::ranking::Usage;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 
 /// Samples that a window should have at least. The first requests of an idle member are all counted.

@@ -1,7 +1,7 @@
 //! The load that clients put on this member, by user and by prefix.
 
-use crate::names::{NAME_BYTES_MAX, shorten};
-use crate::ranking::{Ranking, Usage};
+use crate::attribution::names::{NAME_BYTES_MAX, shorten};
+use crate::attribution::ranking::{Ranking, Usage};
 use model::pb::quorate::attribution::v1 as pb;
 use std::time::Duration;
 
@@ -76,7 +76,7 @@ impl Load {
         self.past.prefixes.add_all(&self.previous.prefixes);
     }
 
-    /// Returns totals, or rates per second. A name can have two rows, which [`crate::sum_rows`] adds up.
+    /// Returns totals, or rates per second. A name can have two rows, which [`crate::attribution::sum_rows`] adds up.
     pub fn report(&self, totals: bool, now: Duration) -> pb::Observations {
         let (earlier, divisor) = if totals {
             (&self.past, 1.0)

@@ -1,6 +1,6 @@
 //! Combines the load of several members into one ranking.
 
-use crate::load::SEPARATORS;
+use crate::attribution::load::SEPARATORS;
 use model::pb::quorate::attribution::v1::LoadRow;
 
 /// Share of a prefix's load at which a longer prefix replaces it.

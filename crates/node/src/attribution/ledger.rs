@@ -1,12 +1,12 @@
 //! What a member remembers of the commands that it has applied, and of the lease requests that it has served.
 
-use crate::authors::{Authors, SavedAuthor};
-use crate::bugs::LedgerBug;
-use crate::claims::{Claim, Claims, lock_name};
-use crate::leased_version::LeasedVersion;
-use crate::names::{KEY_BYTES_MAX, Party};
-use crate::origins::Origins;
-use crate::owners::{Entry, LeaseClient, Owners};
+use crate::attribution::authors::{Authors, SavedAuthor};
+use crate::attribution::bugs::LedgerBug;
+use crate::attribution::claims::{Claim, Claims, lock_name};
+use crate::attribution::leased_version::LeasedVersion;
+use crate::attribution::names::{KEY_BYTES_MAX, Party};
+use crate::attribution::origins::Origins;
+use crate::attribution::owners::{Entry, LeaseClient, Owners};
 use support::fair_table::FairQueue;
 use model::pb::quorate::attribution::v1 as pb;
 use model::pb::quorate::attribution::v1::leased_key::Origin;

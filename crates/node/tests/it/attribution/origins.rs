@@ -1,7 +1,7 @@
 //! Random histories of keys that are named after their lease, compared with the requests that have created them.
 
-use attribution::pb::leased_key::Origin;
-use attribution::{Ledger, Limits};
+use node::attribution::pb::leased_key::Origin;
+use node::attribution::{Ledger, Limits};
 use lease::lock::{Attempt, Queue};
 use model::pb::etcdserverpb::TxnRequest;
 use model::{Command, EventKind, LeaseId, Request, Revision, encode_key_value};

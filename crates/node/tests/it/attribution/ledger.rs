@@ -1,7 +1,7 @@
 //! Random histories of a small store, of which the ledger sees only what a member would.
 
-use attribution::pb::leased_key_event::Kind;
-use attribution::{LeaseClient, Ledger, LedgerBug, Limits, merge_lease, pb};
+use node::attribution::pb::leased_key_event::Kind;
+use node::attribution::{LeaseClient, Ledger, LedgerBug, Limits, merge_lease, pb};
 use model::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use model::pb::mvccpb::KeyValue;
 use model::{Command, EventKind, LeaseId, Request, Revision};
@@ -224,7 +224,7 @@ fn answers_are_true_or_unknown() {
 
 support::seeded_bugs::test_detection!(the_model_finds_seeded_bugs, LedgerBug, || {
     std::panic::catch_unwind(|| run(0..200)).is_err()
-        || std::panic::catch_unwind(|| crate::origins::run(0..50)).is_err()
+        || std::panic::catch_unwind(|| crate::attribution::origins::run(0..50)).is_err()
 });
 
 #[test]

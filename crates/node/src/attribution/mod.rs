@@ -1,7 +1,7 @@
 //! Who changed a key, who holds a lease, and who causes load, as one member has seen it.
 //!
 //! Nothing here is replicated, and only the authors are saved. Each structure has a limit, beyond which it answers "unknown" or counts too little,
-//! but never names the wrong client. The crate reads no clock, does no I/O and checks no permissions.
+//! but never names the wrong client. The module reads no clock, does no I/O and checks no permissions.
 //!
 //! The apply thread feeds the [`Ledger`], and the gateway adds the clients of leases. The gateway also feeds the [`Load`].
 //! All items are internal to the server.

@@ -1,8 +1,8 @@
 //! Tells the candidates of elections from the instances of services. Both can have a key `NAME/LEASE` with a value, so only
 //! the request that has created the key shows which it is.
 
-use crate::bugs::LedgerBug;
-use crate::claims::lock_name;
+use crate::attribution::bugs::LedgerBug;
+use crate::attribution::claims::lock_name;
 use model::KeyRange;
 use model::pb::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use model::pb::etcdserverpb::request_op::Request as Op;

@@ -1,8 +1,8 @@
 //! The revisions at which claims reached the front of their lock's queue. The store has only the revisions at which they
 //! joined it, and compaction removes the deletions of their predecessors.
 
-use crate::bugs::LedgerBug;
-use crate::names::KEY_BYTES_MAX;
+use crate::attribution::bugs::LedgerBug;
+use crate::attribution::names::KEY_BYTES_MAX;
 use lease::lock::Queue;
 use model::{KeyRange, LeaseId};
 use support::seeded_bugs::seeded_bug;
