@@ -24,7 +24,7 @@ use futures::FutureExt;
 use node::{Bootstrap, Handle, StoreOpener, WeakHandle};
 use peer::{Authenticator, Connector, Identity, JoinHandler, LocalMember, NodeInbox};
 use prometheus::Registry;
-use rafthttp::{MixedOptions, Peers};
+use peer::rafthttp::{MixedOptions, Peers};
 use startup::{Cause, Fault, Started, Supervisor};
 use std::convert::Infallible;
 use std::pin::pin;

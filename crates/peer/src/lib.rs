@@ -48,7 +48,7 @@
 //! | `POST /quorate/store` | a verified copy of the store, for a repair. Headers: `quorate-index-min`, `quorate-new-entry`, `quorate-store-engine`. The response is a sequence of lengths and `SnapshotChunk`s | another member is asked |
 //! | `POST /members/join`, `GET /members/empty`, `GET /members/heard` | replacement of members. The sender may have no ID yet | no automatic replacement |
 //! | `GET /version`, `/members`, `/health`, `/downgrade/enabled` | as in etcd | |
-//! | `/raft`, `/raft/stream/…`, `/raft/snapshot`, `/raft/probing`, `/leases`, `/leases/internal`, `/members/promote/…`, `/members/hashkv` | etcd's protocol, for mixed clusters; crate `rafthttp` | |
+//! | `/raft`, `/raft/stream/…`, `/raft/snapshot`, `/raft/probing`, `/leases`, `/leases/internal`, `/members/promote/…`, `/members/hashkv` | etcd's protocol, for mixed clusters; module `peer::rafthttp` | |
 //!
 //! ## Timeouts
 //!
@@ -74,6 +74,7 @@ mod replacement;
 mod server;
 mod shared;
 mod snapshot;
+pub mod rafthttp;
 
 pub use connection::direct::socket::accepted_socket;
 pub use connection::outbox::Outbox;

@@ -2,7 +2,7 @@
 
 use model::MemberId;
 use node::{Peers as _, WeakHandle};
-use rafthttp::Peers;
+use peer::rafthttp::Peers;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;

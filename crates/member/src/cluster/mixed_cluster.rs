@@ -8,7 +8,7 @@ use config::Config;
 use state_machine::membership::Version;
 use node::{Bootstrap, DataComparison, Handle};
 use peer::{Connector, members_of, version_of};
-use rafthttp::{Peers, SUPPORTED_ETCD, is_supported};
+use peer::rafthttp::{Peers, SUPPORTED_ETCD, is_supported};
 use startup::data_dir::KnownMembers;
 use std::collections::BTreeMap;
 use std::time::Duration;

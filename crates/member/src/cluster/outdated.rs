@@ -2,7 +2,7 @@
 
 use anyhow::anyhow;
 use node::Handle;
-use rafthttp::Peers;
+use peer::rafthttp::Peers;
 use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);

@@ -6,7 +6,7 @@ use model::pb::quorate::console::v1::MemberHealth;
 use model::{MemberId, Rejection};
 use node::BoxFuture;
 use peer::{Error, Reports};
-use rafthttp::Peers;
+use peer::rafthttp::Peers;
 use std::sync::Arc;
 
 /// Connects the gateway's console with the peer transport.

@@ -2,8 +2,8 @@
 
 use futures::future::BoxFuture;
 use node::{StoreOpener, WeakHandle};
-use rafthttp::snapshot_body::SnapshotMetadata;
-use rafthttp::{Databases, Export};
+use peer::rafthttp::snapshot_body::SnapshotMetadata;
+use peer::rafthttp::{Databases, Export};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};

@@ -10,3 +10,4 @@ mod requests;
 mod silence;
 mod snapshots;
 mod util;
+mod rafthttp;

@@ -3,11 +3,11 @@
 use bytes::{Bytes, BytesMut};
 use state_machine::membership::Version;
 use raft_engine::PeerMessage;
-use rafthttp::message::Message;
-use rafthttp::read_context::ReadContexts;
-use rafthttp::snapshot_body::{decode_message, metadata, without_data};
-use rafthttp::stream::{Decoder, Encoder, Frame, StreamKind};
-use rafthttp::translate::{from_etcd, to_etcd};
+use peer::rafthttp::message::Message;
+use peer::rafthttp::read_context::ReadContexts;
+use peer::rafthttp::snapshot_body::{decode_message, metadata, without_data};
+use peer::rafthttp::stream::{Decoder, Encoder, Frame, StreamKind};
+use peer::rafthttp::translate::{from_etcd, to_etcd};
 
 const FROM: u64 = 2;
 const TO: u64 = 1;

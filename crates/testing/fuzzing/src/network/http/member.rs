@@ -5,7 +5,7 @@ use futures::{StreamExt, stream};
 use model::{ClusterId, MemberId};
 use peer::{Identity, Inbox, IncomingConnection, LocalMember, Options, Plain};
 use raft_engine::{PeerMessage, StepError};
-use rafthttp::{Databases, Export, MixedOptions, Peers};
+use peer::rafthttp::{Databases, Export, MixedOptions, Peers};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};

@@ -4,7 +4,7 @@ use http::{HeaderMap, Request};
 use state_machine::membership::Version;
 use model::{ClusterId, MemberId};
 use peer::Identity;
-use rafthttp::headers::{check, is_addressed_to, sign};
+use peer::rafthttp::headers::{check, is_addressed_to, sign};
 
 fn identity(cluster: u64, member: u64) -> Identity {
     Identity {
@@ -81,12 +81,12 @@ fn requests_of_other_clusters_and_versions_are_rejected() {
 
 #[test]
 fn supported_versions_are_those_that_messages_name() {
-    let is_supported = |version: &str| rafthttp::is_supported(version.parse().unwrap());
+    let is_supported = |version: &str| peer::rafthttp::is_supported(version.parse().unwrap());
     assert!(
         ["3.5.0", "3.7.1", "3.8.0-alpha.0", "3.8.12"]
             .into_iter()
             .all(is_supported)
     );
     assert!(!["3.4.37", "3.9.0-alpha.0", "4.0.0"].into_iter().any(is_supported));
-    assert_eq!(rafthttp::SUPPORTED_ETCD, "3.5 to 3.8");
+    assert_eq!(peer::rafthttp::SUPPORTED_ETCD, "3.5 to 3.8");
 }

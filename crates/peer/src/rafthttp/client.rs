@@ -3,7 +3,7 @@
 //! Every failure to get a response has the same remedy, so its error is only a text for the log. Decisions need an
 //! [`Answer`], whose reasons `codec::reasons` reads.
 
-use crate::codec::headers;
+use crate::rafthttp::codec::headers;
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Method, Request, Response, StatusCode};
@@ -11,7 +11,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use model::MemberId;
 use net::http1;
-use peer::{Connector, Identity};
+use crate::{Connector, Identity};
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Requests to other members, each in the protocol of the program that its receiver runs.
 
-use crate::Peers;
-use crate::client::Client;
-use crate::remote_member::RemoteMember;
+use crate::rafthttp::Peers;
+use crate::rafthttp::client::Client;
+use crate::rafthttp::remote_member::RemoteMember;
 use telemetry::traces::TracedRequest;
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
@@ -10,13 +10,13 @@ use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use model::pb::quorate::tokens::{TokensRequest, TokensResponse};
 use model::{ClusterId, LeaseId, MemberId, Rejection, Revision};
 use node::BoxFuture;
-use peer::{Error, StoreEngine, Versions};
+use crate::{Error, StoreEngine, Versions};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The way to a member.
 enum Protocol {
-    Quorate(peer::Peers),
+    Quorate(crate::Peers),
     Etcd(Etcd),
 }
 
@@ -100,7 +100,7 @@ impl Peers {
         let member = shared.peer(id).ok_or(Error::UnknownMember(id))?;
         let mut result = Err(Error::UnknownMember(id));
         for url in member.urls() {
-            result = peer::version_of(&*shared.connector, &url).await;
+            result = crate::version_of(&*shared.connector, &url).await;
             if result.is_ok() {
                 break;
             }

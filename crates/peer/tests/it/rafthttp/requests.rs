@@ -1,6 +1,6 @@
 //! Tests of the small requests between members.
 
-use crate::util::{FailingConnector, Leader, Node, connect, heartbeat, pair};
+use crate::rafthttp::util::{FailingConnector, Leader, Node, connect, heartbeat, pair};
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, MemberId, Rejection, Revision};
 use node::{Error, Peers as _};

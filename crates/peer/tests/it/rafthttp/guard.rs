@@ -1,14 +1,14 @@
 //! Tests that messages which stop an etcd are never sent.
 
-use crate::util::{entry, message, request};
+use crate::rafthttp::util::{entry, message, request};
 use state_machine::membership::{Change, Member, Version};
 use model::{Command, MemberId, Request};
 use raft_engine::wire::{put_bytes, put_number};
-use rafthttp::guard::check;
+use peer::rafthttp::guard::check;
 
 const ETCD: Version = Version::new(3, 7);
 
-fn append(entries: &[Vec<u8>]) -> rafthttp::message::Message {
+fn append(entries: &[Vec<u8>]) -> peer::rafthttp::message::Message {
     message(&[(1, 3), (2, 2), (3, 1), (4, 5)], entries)
 }
 
@@ -122,7 +122,7 @@ fn messages_that_stop_an_etcd_are_rejected() {
     let two = [entry(0, 5, 1, b""), entry(0, 5, 3, b"")];
     let mut truncated = vec![8, 9, 16, 2, 24, 1, 32, 5];
     put_bytes(&mut truncated, 12, &[1, 2, 3]);
-    let truncated = rafthttp::message::Message::decode(truncated.into()).unwrap();
+    let truncated = peer::rafthttp::message::Message::decode(truncated.into()).unwrap();
     for (what, message) in [
         ("gap between entries", append(&two)),
         (

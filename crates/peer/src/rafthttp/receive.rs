@@ -1,9 +1,9 @@
 //! Streams that this member opens to hear from a member running etcd.
 
-use crate::client::{Client, read, whole};
-use crate::codec::stream::{Decoder, Frame, StreamKind};
-use crate::remote_member::RemoteMember;
-use crate::shared::Shared;
+use crate::rafthttp::client::{Client, read, whole};
+use crate::rafthttp::codec::stream::{Decoder, Frame, StreamKind};
+use crate::rafthttp::remote_member::RemoteMember;
+use crate::rafthttp::shared::Shared;
 use bytes::{Bytes, BytesMut};
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;

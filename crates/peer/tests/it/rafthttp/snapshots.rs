@@ -1,13 +1,13 @@
 //! Tests of snapshots between members.
 
-use crate::util::{message, pair};
+use crate::rafthttp::util::{message, pair};
 use bytes::BytesMut;
 use model::MemberId;
 use model::pb::etcdserverpb as pb;
 use raft_engine::Checkpoint;
 use raft_engine::wire::{put_bytes, put_number};
-use rafthttp::message::Message;
-use rafthttp::snapshot_body::{decode_message, encode_message, metadata, with_snapshot, without_data};
+use peer::rafthttp::message::Message;
+use peer::rafthttp::snapshot_body::{decode_message, encode_message, metadata, with_snapshot, without_data};
 
 /// Returns a snapshot message as the raft engine creates it.
 fn snapshot_message(from: u64, to: u64) -> Message {
@@ -90,7 +90,7 @@ fn snapshot_messages_are_framed_and_changed() {
     let stripped = Message::decode(without_data(&message).unwrap()).unwrap();
     assert_eq!(metadata(&stripped), metadata(&message));
     assert!(!stripped.encoded().windows(5).any(|part| part == b"token"));
-    let other = rafthttp::snapshot_body::SnapshotMetadata {
+    let other = peer::rafthttp::snapshot_body::SnapshotMetadata {
         index: 9,
         term: 3,
         ..Default::default()

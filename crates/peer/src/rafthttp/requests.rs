@@ -1,12 +1,12 @@
 //! Requests of clients that this member forwards to a leader running etcd, and hashes for comparisons.
 
-use crate::client::{Answer, Client, Connection};
-use crate::codec::reasons;
+use crate::rafthttp::client::{Answer, Client, Connection};
+use crate::rafthttp::codec::reasons;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use model::pb::etcdserverpb as pb;
 use model::{MemberId, Rejection};
-use peer::{Error, members_from_json};
+use crate::{Error, members_from_json};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 

@@ -1,13 +1,13 @@
 //! Raft messages to a member running etcd: on the streams that it has opened, otherwise in single requests.
 
-use crate::client::Connection;
-use crate::codec::message::Message;
-use crate::codec::reasons;
-use crate::codec::stream::{Encoder, StreamKind};
-use crate::codec::translate::to_etcd;
-use crate::receive::SILENCE_TIMEOUT;
-use crate::remote_member::{OpenStream, Program, RemoteMember};
-use crate::shared::Shared;
+use crate::rafthttp::client::Connection;
+use crate::rafthttp::codec::message::Message;
+use crate::rafthttp::codec::reasons;
+use crate::rafthttp::codec::stream::{Encoder, StreamKind};
+use crate::rafthttp::codec::translate::to_etcd;
+use crate::rafthttp::receive::SILENCE_TIMEOUT;
+use crate::rafthttp::remote_member::{OpenStream, Program, RemoteMember};
+use crate::rafthttp::shared::Shared;
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use http::{Method, StatusCode};
@@ -16,7 +16,7 @@ use hyper::body::Frame;
 use state_machine::membership::Version;
 use model::MemberId;
 use parking_lot::Mutex;
-use peer::{ConnectionHandle, HttpBody};
+use crate::{ConnectionHandle, HttpBody};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -1,6 +1,6 @@
 //! etcd's protocol between members, so that members running etcd and Quorate can form one cluster.
 //!
-//! The crate translates raft messages, but it does not interpret requests in the log, and it knows neither the store nor
+//! The module translates raft messages, but it does not interpret requests in the log, and it knows neither the store nor
 //! certificates. Connections come from `peer`, and snapshots are converted by [`Databases`].
 //!
 //! etcd's members talk HTTP/1.1 on their peer URLs. The *receiver* of messages opens two endless responses: one for

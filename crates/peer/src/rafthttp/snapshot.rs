@@ -1,13 +1,13 @@
 //! Transfer of snapshots between members that run etcd and this one. Each is one request, which cannot be resumed.
 
-use crate::client::{RequestBody, read};
-use crate::codec::message::Message;
-use crate::codec::snapshot_body::{
+use crate::rafthttp::client::{RequestBody, read};
+use crate::rafthttp::codec::message::Message;
+use crate::rafthttp::codec::snapshot_body::{
     SnapshotMetadata, data, decode_message, encode_message, metadata, with_snapshot, without_data,
 };
-use crate::databases::Export;
-use crate::remote_member::RemoteMember;
-use crate::shared::Shared;
+use crate::rafthttp::databases::Export;
+use crate::rafthttp::remote_member::RemoteMember;
+use crate::rafthttp::shared::Shared;
 use bytes::{Bytes, BytesMut};
 use http::{Method, StatusCode};
 use http_body_util::{BodyExt, StreamBody};

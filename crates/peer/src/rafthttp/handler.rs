@@ -1,14 +1,14 @@
 //! Requests from members that run etcd.
 
-use crate::codec::headers::{self, Sender, TO_MISMATCH};
-use crate::codec::message::Message;
-use crate::codec::reasons;
-use crate::codec::stream::{FRAME_BYTES_MAX, StreamKind};
-use crate::remote_member::{Program, SUPPORTED_ETCD, is_supported};
-use crate::requests::{HashHeader, HashRequest, HashResponse, LeaseInternalRequest, LeaseInternalResponse};
-use crate::send::stream_body;
-use crate::shared::Shared;
-use crate::snapshot::receive_snapshot;
+use crate::rafthttp::codec::headers::{self, Sender, TO_MISMATCH};
+use crate::rafthttp::codec::message::Message;
+use crate::rafthttp::codec::reasons;
+use crate::rafthttp::codec::stream::{FRAME_BYTES_MAX, StreamKind};
+use crate::rafthttp::remote_member::{Program, SUPPORTED_ETCD, is_supported};
+use crate::rafthttp::requests::{HashHeader, HashRequest, HashResponse, LeaseInternalRequest, LeaseInternalResponse};
+use crate::rafthttp::send::stream_body;
+use crate::rafthttp::shared::Shared;
+use crate::rafthttp::snapshot::receive_snapshot;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::header::{ALLOW, CONTENT_TYPE};
@@ -18,7 +18,7 @@ use hyper::body::Incoming;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, MemberId, Rejection, Revision};
 use node::Handle;
-use peer::{ConnectionHandle, EtcdProtocol, HttpBody, LocalMember, members_to_json};
+use crate::{ConnectionHandle, EtcdProtocol, HttpBody, LocalMember, members_to_json};
 use prost::Message as _;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};

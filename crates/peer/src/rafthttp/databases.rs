@@ -1,6 +1,6 @@
 //! Interface for converting between this member's store and etcd's database files.
 
-use crate::codec::snapshot_body::SnapshotMetadata;
+use crate::rafthttp::codec::snapshot_body::SnapshotMetadata;
 use futures::future::BoxFuture;
 use model::MemberId;
 use model::pb::etcdserverpb as pb;

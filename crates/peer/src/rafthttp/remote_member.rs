@@ -4,16 +4,16 @@
 //! message or a request for a stream in etcd's protocol decides at once. Until then it counts as Quorate, so that a cluster
 //! without etcd does not depend on these requests.
 
-use crate::codec::message::is_append;
-use crate::codec::stream::StreamKind;
-use crate::receive::receive_streams;
-use crate::send::post_messages;
-use crate::shared::Shared;
+use crate::rafthttp::codec::message::is_append;
+use crate::rafthttp::codec::stream::StreamKind;
+use crate::rafthttp::receive::receive_streams;
+use crate::rafthttp::send::post_messages;
+use crate::rafthttp::shared::Shared;
 use bytes::Bytes;
 use state_machine::membership::Version;
 use model::MemberId;
 use parking_lot::Mutex;
-use peer::{Outbox, version_of};
+use crate::{Outbox, version_of};
 use raft_engine::Transport as _;
 use std::fmt;
 use std::sync::Arc;
@@ -173,7 +173,7 @@ impl RemoteMember {
         }
     }
 
-    pub fn update(&self, urls: Vec<String>, quorate: &peer::Peers) {
+    pub fn update(&self, urls: Vec<String>, quorate: &crate::Peers) {
         if self.program() == Program::Quorate {
             quorate.add(self.id, urls.clone());
         }
@@ -234,7 +234,7 @@ impl RemoteMember {
     }
 
     /// Queues messages on the best route.
-    pub fn send(&self, messages: Vec<Bytes>, quorate: &peer::Peers) {
+    pub fn send(&self, messages: Vec<Bytes>, quorate: &crate::Peers) {
         if self.program() == Program::Quorate {
             return quorate.send(self.id.0, messages);
         }

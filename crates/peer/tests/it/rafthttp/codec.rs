@@ -1,10 +1,10 @@
 //! Tests of the codec of both streams.
 
-use crate::util::{entry, message, request};
+use crate::rafthttp::util::{entry, message, request};
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
-use rafthttp::message::Message;
-use rafthttp::stream::{Decoder, Encoder, Frame, StreamKind};
+use peer::rafthttp::message::Message;
+use peer::rafthttp::stream::{Decoder, Encoder, Frame, StreamKind};
 
 const FROM: u64 = 7;
 const TO: u64 = 9;
@@ -232,7 +232,7 @@ fn recorded_streams_of_etcd_are_decoded_and_encoded_again() {
         for message in &messages {
             raft_engine::PeerMessage::decode(message.encoded().clone()).unwrap();
             assert_eq!(
-                rafthttp::guard::check(message, state_machine::membership::Version::new(3, 7)),
+                peer::rafthttp::guard::check(message, state_machine::membership::Version::new(3, 7)),
                 Ok(())
             );
             assert_eq!((message.from, message.to, message.term), (from, to, 2));

@@ -1,15 +1,15 @@
 //! State shared by the connections to all members that run etcd.
 
-use crate::client::Client;
-use crate::codec::message::{Message, kind};
-use crate::codec::read_context::ReadContexts;
-use crate::codec::translate::from_etcd;
-use crate::databases::Databases;
-use crate::remote_member::RemoteMember;
+use crate::rafthttp::client::Client;
+use crate::rafthttp::codec::message::{Message, kind};
+use crate::rafthttp::codec::read_context::ReadContexts;
+use crate::rafthttp::codec::translate::from_etcd;
+use crate::rafthttp::databases::Databases;
+use crate::rafthttp::remote_member::RemoteMember;
 use bytes::Bytes;
 use model::MemberId;
 use parking_lot::RwLock;
-use peer::{Connector, Identity, Inbox};
+use crate::{Connector, Identity, Inbox};
 use raft_engine::{StepError, Transport as _};
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -24,7 +24,7 @@ const SELF_ANNOUNCED_MAX: usize = 16;
 
 pub(crate) struct Shared {
     /// Protocol between members that run Quorate.
-    pub quorate: peer::Peers,
+    pub quorate: crate::Peers,
     pub identity: Identity,
     pub connector: Arc<dyn Connector>,
     pub connect_timeout: Duration,

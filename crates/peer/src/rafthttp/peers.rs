@@ -1,15 +1,15 @@
 //! Transport to all other members, whatever they run.
 
-use crate::databases::Databases;
-use crate::handler::Handler;
-use crate::remote_member::{Program, RemoteMember};
-use crate::shared::Shared;
-use crate::snapshot::send_snapshot;
+use crate::rafthttp::databases::Databases;
+use crate::rafthttp::handler::Handler;
+use crate::rafthttp::remote_member::{Program, RemoteMember};
+use crate::rafthttp::shared::Shared;
+use crate::rafthttp::snapshot::send_snapshot;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use model::MemberId;
 use parking_lot::RwLock;
-use peer::{Inbox, IncomingConnection, LocalMember};
+use crate::{Inbox, IncomingConnection, LocalMember};
 use raft_engine::{Checkpoint, Transport};
 use std::fs;
 use std::io;
@@ -34,17 +34,17 @@ pub struct MixedOptions {
 /// tasks; the [`Transport`] may then be used from any thread.
 #[derive(Clone)]
 pub struct Peers {
-    pub(crate) quorate: peer::Peers,
+    pub(crate) quorate: crate::Peers,
     /// `None` if all members run Quorate.
     pub(crate) mixed: Option<Arc<Shared>>,
 }
 
 impl Peers {
     /// Creates a transport without any members. Without `mixed`, members that run etcd are rejected.
-    pub fn new(options: peer::Options, mixed: Option<MixedOptions>) -> io::Result<Self> {
+    pub fn new(options: crate::Options, mixed: Option<MixedOptions>) -> io::Result<Self> {
         let (identity, connector) = (options.identity.clone(), options.connector.clone());
         let (connect_timeout, request_timeout) = (options.connect_timeout, options.request_timeout);
-        let quorate = peer::Peers::new(options)?;
+        let quorate = crate::Peers::new(options)?;
         let Some(mixed) = mixed else {
             return Ok(Self { quorate, mixed: None });
         };
@@ -84,7 +84,7 @@ impl Peers {
     }
 
     /// Restricts the transport to members of one founding. Call it before any member is added.
-    pub fn attach_founding(&self, founding: Arc<dyn peer::Founding>) {
+    pub fn attach_founding(&self, founding: Arc<dyn crate::Founding>) {
         self.quorate.attach_founding(founding);
     }
 
@@ -119,7 +119,7 @@ impl Peers {
     }
 
     /// Returns the release of a member that runs too old a version of Quorate.
-    pub fn outdated(&self, id: MemberId) -> Option<peer::Outdated> {
+    pub fn outdated(&self, id: MemberId) -> Option<crate::Outdated> {
         self.quorate.outdated(id)
     }
 

@@ -5,7 +5,7 @@ use http::request::Builder;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use state_machine::membership::{Version, check_urls};
 use model::MemberId;
-use peer::Identity;
+use crate::Identity;
 use url::Url;
 
 const FROM: HeaderName = HeaderName::from_static("x-server-from");
