@@ -1,6 +1,6 @@
 //! Errors of a restore on start.
 
-use archive::Location;
+use backup::Location;
 use startup::data_dir;
 use std::io;
 use thiserror::Error;
@@ -10,7 +10,7 @@ use thiserror::Error;
 pub enum Error {
     /// The destination cannot be read.
     #[error("{0}")]
-    Archive(#[from] archive::Error),
+    Archive(#[from] backup::Error),
     /// The newest state cannot be restored without a choice or a loss.
     #[error("{0}. Restore the members with `quorateutl restore`")]
     Restore(#[from] restore::Error),

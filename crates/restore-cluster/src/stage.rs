@@ -2,7 +2,7 @@
 
 use crate::Error;
 use crate::bump::{catalog, revision_bump};
-use archive::{Location, Reader, Target};
+use backup::{Location, Reader, Target};
 use state_machine::membership::{Cluster, Member};
 use model::ClusterId;
 use restore::{Context, Event, Request};

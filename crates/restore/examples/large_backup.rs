@@ -3,7 +3,7 @@
 //! `large_backup DIR KEYS VALUE_BYTES WRITES` creates a base snapshot with KEYS keys, and a log that changes WRITES of
 //! them. Half of each value is random, and the rest repeats. The last line has the revision that a restore must reach.
 
-use archive::{Object, Sealer, SegmentName, SnapshotName, Timeline};
+use backup::{Object, Sealer, SegmentName, SnapshotName, Timeline};
 use model::pb::etcdserverpb::PutRequest;
 use model::pb::mvccpb::KeyValue;
 use model::{Command, LogIndex, Request, Revision, RevisionKey, Term};

@@ -2,7 +2,7 @@
 //!
 //! Objects of earlier versions have less evidence: terms, and the checksums in names. Only a contradiction ends a restore.
 
-use archive::{Entry, Linked, SegmentName};
+use backup::{Entry, Linked, SegmentName};
 use state_machine::lineage::{Lineage, Relation, compare};
 use std::collections::BTreeSet;
 

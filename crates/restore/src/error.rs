@@ -1,7 +1,7 @@
 //! Errors of a restore. Their texts name the flags of `quorateutl`.
 
 use crate::Shortfall;
-use archive::{PlanError, Point, Timeline};
+use backup::{PlanError, Point, Timeline};
 use std::io;
 use std::path::Path;
 use thiserror::Error;
@@ -89,7 +89,7 @@ pub enum Error {
     UnknownEntry(u64),
     /// The destination cannot be read. A later attempt may succeed.
     #[error("{0}")]
-    Destination(archive::Error),
+    Destination(backup::Error),
     /// Temporary files or the temporary store cannot be used.
     #[error("{0}")]
     Local(String),
@@ -105,10 +105,10 @@ impl Error {
     }
 }
 
-impl From<archive::Error> for Error {
-    fn from(error: archive::Error) -> Error {
+impl From<backup::Error> for Error {
+    fn from(error: backup::Error) -> Error {
         match error {
-            archive::Error::Object { object, reason } => Error::Damaged { object, reason },
+            backup::Error::Object { object, reason } => Error::Damaged { object, reason },
             error => Error::Destination(error),
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::continuity::{Names, is_other_history};
 use crate::{Context, Error, Event, MarkBug, Replay, Result};
-use archive::{Catalog, Object, SegmentName, Target, Timeline, TimelineObjects, Usage};
+use backup::{Catalog, Object, SegmentName, Target, Timeline, TimelineObjects, Usage};
 use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 

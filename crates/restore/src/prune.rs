@@ -5,7 +5,7 @@
 use crate::inventory::parse;
 use crate::select::select;
 use crate::{Error, Request, RestoreBug, Result};
-use archive::{
+use backup::{
     Catalog, Conflict, Extent, Object, PlanError, Reader, SegmentName, SnapshotName, Target, Timeline, Usage,
 };
 use support::seeded_bugs::seeded_bug;

@@ -4,7 +4,7 @@ use crate::continuity::{Head, link_after};
 use crate::member_store::{move_store, replace_cluster};
 use crate::{Context, Error, Event, MemberStoreBug, RestoreBug, Result, UsersBug};
 use state_machine::{Client, StateMachine};
-use archive::{Entry, KvHash, Object, Point, SnapshotName, Target, Timeline};
+use backup::{Entry, KvHash, Object, Point, SnapshotName, Target, Timeline};
 use snapshot::{BboltReader, Restored, Steps};
 use model::{ClusterId, LogIndex, MemberId, Term};
 use support::seeded_bugs::seeded_bug;
@@ -69,7 +69,7 @@ impl Replay {
             reader.linked_snapshot(timeline, snapshot, &mut file, &progress)
         };
         let read = read.map_err(|error| match error {
-            archive::Error::Io(error) => local(error),
+            backup::Error::Io(error) => local(error),
             error => error.into(),
         })?;
         file.flush().map_err(local)?;

@@ -3,7 +3,7 @@
 use crate::inventory::Inventory;
 use crate::select::{self, select, untimed};
 use crate::{Context, Error, Event, Replay, Request, RestoreBug, Result};
-use archive::{Point, Target};
+use backup::{Point, Target};
 use support::seeded_bugs::seeded_bug;
 
 /// A crash of the uploader and a lost object leave the same claim behind.

@@ -5,7 +5,7 @@
 
 use crate::inventory::parse;
 use crate::{Error, MarkBug, RangeBug, RestoreBug, Result};
-use archive::{
+use backup::{
     Catalog, Conflict, Extent, PlanError, Point, Reader, Target, Timeline, TimelineObjects, Usage,
     format_time,
 };

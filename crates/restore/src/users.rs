@@ -2,7 +2,7 @@
 
 use crate::replay::{AuthRows, read_auth_rows};
 use crate::{Context, Error, Replay, Request, Result, UsersBug, restore};
-use archive::{PlanError, Point, Target, Timeline};
+use backup::{PlanError, Point, Target, Timeline};
 use support::seeded_bugs::seeded_bug;
 
 /// Users, roles, passwords, whether authentication is enabled, and the auth revision, on which tokens depend.

@@ -3,7 +3,7 @@
 use crate::inventory::Inventory;
 use crate::select::{select, shortfall};
 use crate::{Context, Error, Replay, Request, RestoreBug, Result};
-use archive::{Catalog, KvHash, Object, Point, SegmentName, Target, Timeline, Usage};
+use backup::{Catalog, KvHash, Object, Point, SegmentName, Target, Timeline, Usage};
 use support::seeded_bugs::seeded_bug;
 
 /// The extent of a check.

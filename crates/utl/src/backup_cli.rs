@@ -22,7 +22,7 @@ pub struct Source {
     pub encryption_key_files: Vec<PathBuf>,
     /// Use only this timeline, as printed by backup list
     #[arg(long, value_name = "TIMELINE")]
-    pub timeline: Option<archive::Timeline>,
+    pub timeline: Option<backup::Timeline>,
 }
 
 #[derive(Args, Debug)]
@@ -65,7 +65,7 @@ pub struct Choose {
     pub from: String,
     /// Timeline of the cluster that you want to keep, as printed by backup list
     #[arg(long, value_name = "TIMELINE")]
-    pub timeline: archive::Timeline,
+    pub timeline: backup::Timeline,
 }
 
 #[derive(Args, Debug)]

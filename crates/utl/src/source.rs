@@ -4,7 +4,7 @@ use crate::backup_cli::Source;
 use crate::engine::Engine;
 use crate::point_cli::{Point, Users};
 use crate::{Result, log, progress};
-use archive::{Key, Location, Reader, Target};
+use backup::{Key, Location, Reader, Target};
 use ctl::Failure;
 use restore::{Context, Event, Replay, Request, format_time};
 use std::os::unix::fs::PermissionsExt;
@@ -23,9 +23,9 @@ pub type OpenStore<'a> = dyn Fn(&Path) -> storage::Result<std::sync::Arc<dyn sto
 pub fn open(source: &Source) -> Result<Reader> {
     let open = || {
         let keys = source.encryption_key_files.iter().map(|file| Key::read(file));
-        let keys = keys.collect::<archive::Result<Vec<Key>>>()?;
+        let keys = keys.collect::<backup::Result<Vec<Key>>>()?;
         let reader = Reader::new(Location::parse(&source.from)?.open()?, keys)?;
-        Ok::<_, archive::Error>(reader.exists()?.then_some(reader))
+        Ok::<_, backup::Error>(reader.exists()?.then_some(reader))
     };
     let missing = || {
         format!(

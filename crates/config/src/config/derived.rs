@@ -86,7 +86,7 @@ pub fn backup(values: &Values) -> Result<Option<Backup>, SettingsError> {
         false => Err(SettingsError(format!("--{name} must be at least {min:?}"))),
     };
     let second = Duration::from_secs(1);
-    let location = archive::Location::parse(&values.backup_destination);
+    let location = backup::Location::parse(&values.backup_destination);
     Ok(Some(Backup {
         location: location.map_err(|error| SettingsError(format!("--backup-destination {error}")))?,
         interval: at_least("backup-interval", values.backup_interval, second / 10)?,

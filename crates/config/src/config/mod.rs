@@ -113,7 +113,7 @@ pub struct Config {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Backup {
     /// Directory or cloud storage.
-    pub location: archive::Location,
+    pub location: backup::Location,
     /// Time between two uploads of the log.
     pub interval: Duration,
     /// Time between two base snapshots.

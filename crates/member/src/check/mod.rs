@@ -179,7 +179,7 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
     }
     report.require(options::gateway_resources(config));
     #[cfg(feature = "continuous-backup")]
-    if let Some(archive::Location::Directory(dir)) = config.backup.as_ref().map(|backup| &backup.location)
+    if let Some(backup::Location::Directory(dir)) = config.backup.as_ref().map(|backup| &backup.location)
         && !dir.is_dir()
     {
         report.warn(format!(
@@ -193,6 +193,6 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
         .as_ref()
         .and_then(|backup| backup.key_file.as_deref())
     {
-        report.require(archive::Key::read(file).context("--backup-encryption-key-file"));
+        report.require(backup::Key::read(file).context("--backup-encryption-key-file"));
     }
 }

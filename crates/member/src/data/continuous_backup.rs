@@ -1,7 +1,7 @@
 //! Connects the node with continuous backup.
 
 use anyhow::Context;
-use archive::{Archive, Key, Location, Reader, Uploader};
+use backup::{Archive, Key, Location, Reader, Uploader};
 use archive_source::{DestinationMarks, NodeSource, log_archive};
 use config::Backup;
 use futures::future::BoxFuture;
@@ -63,7 +63,7 @@ impl ContinuousBackup {
             retention,
             ..
         } = self.settings;
-        let options = archive::Options {
+        let options = backup::Options {
             destination: location.to_string(),
             interval,
             snapshot_interval,

@@ -3,7 +3,7 @@
 //! `QUORATE_SEEDS` selects other backups.
 
 use crate::history::{History, Stored, reader};
-use archive::{Target, Timeline};
+use backup::{Target, Timeline};
 use restore::{Context, Depth, Error, Request, RestoreBug};
 use std::sync::Arc;
 use storage::memory::MemoryBackend;

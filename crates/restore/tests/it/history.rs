@@ -1,7 +1,7 @@
 //! Random histories, written as objects of a backup.
 
 use state_machine::{Client, StateMachine};
-use archive::{Destination, Object, Opener, Reader, Sealer, SegmentName, SnapshotName, Timeline};
+use backup::{Destination, Object, Opener, Reader, Sealer, SegmentName, SnapshotName, Timeline};
 use bytes::Bytes;
 use model::pb::etcdserverpb::PutRequest;
 use model::{ClusterId, Command, LogIndex, Request, Term};

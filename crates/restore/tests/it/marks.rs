@@ -2,7 +2,7 @@
 
 use crate::decisions::with_context;
 use crate::history::History;
-use archive::{Target, Timeline};
+use backup::{Target, Timeline};
 use restore::{Context, Depth, Error, MarkBug, Request};
 use support::SplitMix64;
 

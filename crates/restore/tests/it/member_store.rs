@@ -1,7 +1,7 @@
 //! The store that a replay leaves to a member, compared with the restore of a snapshot file.
 
 use crate::history::{History, reader};
-use archive::{Target, Timeline};
+use backup::{Target, Timeline};
 use model::Request;
 use model::pb::etcdserverpb as pb;
 use model::pb::membershippb::ClusterVersionSetRequest;

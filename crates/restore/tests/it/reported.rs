@@ -2,7 +2,7 @@
 
 use crate::decisions::{SEEDS, with_context};
 use crate::history::History;
-use archive::{Target, Timeline, TimelineObjects};
+use backup::{Target, Timeline, TimelineObjects};
 use restore::{Context, Depth, Error, RangeBug, Request};
 use support::SplitMix64;
 

@@ -2,7 +2,7 @@
 
 use crate::decisions::with_context;
 use crate::history::History;
-use archive::{Target, Timeline};
+use backup::{Target, Timeline};
 use model::pb::etcdserverpb as pb;
 use restore::{Context, Error, Replay, Request, UsersBug};
 use std::ops::Bound;

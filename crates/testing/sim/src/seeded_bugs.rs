@@ -130,7 +130,7 @@ impl Bug {
     pub fn all() -> Vec<Bug> {
         let mut paths = vec![
             state_machine::lineage::LineageBug::IndexMeansSameHistory.path(),
-            archive::HistoryBug::LastStartedIsCurrent.path(),
+            backup::HistoryBug::LastStartedIsCurrent.path(),
             mvcc::HistoryGapBug::ReplacedPutOverlooked.path(),
             watch::WatchBug::ConfirmedEarly.path(),
         ];

@@ -2,7 +2,7 @@
 
 use crate::backup_cli::{Choose, Source, Verify};
 use crate::{Result, log, source};
-use archive::{Catalog, Location, Reader, Timeline, TimelineObjects, Usage};
+use backup::{Catalog, Location, Reader, Timeline, TimelineObjects, Usage};
 use ctl::Failure;
 use ctl::go;
 use ctl::print::Summary;
@@ -122,7 +122,7 @@ fn explain(problems: &[String], needs_choice: bool) -> String {
     let (locked, others): (Vec<&str>, Vec<&str>) = problems
         .iter()
         .map(String::as_str)
-        .partition(|text| archive::lacks_key(text));
+        .partition(|text| backup::lacks_key(text));
     if let Some(first) = locked.first() {
         // Each object has this problem, and none of them is damaged for it.
         let listed = [&[*first], &others[..]].concat().join("\n- ");

@@ -2,7 +2,7 @@
 
 use crate::Result;
 use crate::backup_cli::Init;
-use archive::{Location, Reader};
+use backup::{Location, Reader};
 use ctl::Failure;
 use ctl::print::Summary;
 use serde_json::json;
@@ -15,7 +15,7 @@ pub fn run(flags: &Init) -> Result<Summary> {
         if !has_backup {
             reader.mark_as_new()?;
         }
-        Ok::<_, archive::Error>(has_backup)
+        Ok::<_, backup::Error>(has_backup)
     };
     let has_backup = init().map_err(Failure::error)?;
     let text = match has_backup {

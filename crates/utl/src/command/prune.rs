@@ -2,7 +2,7 @@
 
 use crate::backup_cli::Prune;
 use crate::{Result, source};
-use archive::{Location, Object, Reader, Timeline};
+use backup::{Location, Object, Reader, Timeline};
 use ctl::print::{Printer, Summary};
 use ctl::{Failure, go};
 use serde_json::json;

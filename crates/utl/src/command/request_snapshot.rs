@@ -2,7 +2,7 @@
 
 use crate::backup_cli::RequestSnapshot;
 use crate::{Result, log, source};
-use archive::{Location, Target};
+use backup::{Location, Target};
 use ctl::Failure;
 use ctl::print::Summary;
 use restore::{Request, format_time};
@@ -25,7 +25,7 @@ pub fn run(flags: &RequestSnapshot) -> Result<Summary> {
         &[("timeline", &timeline.to_string())],
     );
     let name = Location::parse(&flags.source.from)
-        .and_then(|location| archive::request_snapshot(&location.open()?, timeline, *newest, flags.wait))
+        .and_then(|location| backup::request_snapshot(&location.open()?, timeline, *newest, flags.wait))
         .map_err(Failure::error)?;
     let (revision, time) = (name.revision, format_time(name.time_ms));
     Ok(Summary::new(

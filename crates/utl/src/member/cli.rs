@@ -60,7 +60,7 @@ pub(crate) struct Restore {
     pub encryption_key_files: Vec<PathBuf>,
     /// Use only this timeline, as printed by backup list
     #[arg(long, value_name = "TIMELINE")]
-    pub timeline: Option<archive::Timeline>,
+    pub timeline: Option<backup::Timeline>,
     /// Skip the snapshot's integrity check. Required for a database file copied from etcd's data directory
     #[arg(long)]
     pub skip_hash_check: bool,

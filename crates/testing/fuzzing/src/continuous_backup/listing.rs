@@ -1,7 +1,7 @@
 //! The names in a destination: segments, base snapshots and marks, and all decisions that follow from names alone.
 
 use crate::wire::Input;
-use archive::{
+use backup::{
     Catalog, Extent, Object, SegmentName, SnapshotEvidence, SnapshotName, Target, Timeline, Usage,
 };
 use std::time::Duration;
@@ -121,7 +121,7 @@ fn decide(catalog: &Catalog, usage: &Usage) {
                 restore::shortfall(catalog, usage, timeline, &request, range.end()).map(|it| it.to_string());
         }
     }
-    if let Some(expiry) = archive::expired_objects(catalog, u64::MAX, Duration::ZERO, second, |_, _| {
+    if let Some(expiry) = backup::expired_objects(catalog, u64::MAX, Duration::ZERO, second, |_, _| {
         SnapshotEvidence::default()
     }) {
         assert!(!expiry.objects.contains(&expiry.base), "the base stays");

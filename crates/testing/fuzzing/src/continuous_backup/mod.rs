@@ -4,11 +4,11 @@ pub(crate) mod listing;
 pub(crate) mod objects;
 pub(crate) mod uploader;
 
-use archive::Sealer;
+use backup::Sealer;
 use std::io::Write;
 
 /// Returns an object with this content.
-pub(crate) fn seal(path: &str, key: Option<&archive::Key>, content: &[u8]) -> Vec<u8> {
+pub(crate) fn seal(path: &str, key: Option<&backup::Key>, content: &[u8]) -> Vec<u8> {
     let mut sealer = Sealer::new(Vec::new(), path, key).expect("memory does not fail");
     sealer.write_all(content).expect("memory does not fail");
     sealer.finish().expect("memory does not fail")

@@ -2,7 +2,7 @@
 
 use super::seal;
 use crate::wire::Input;
-use archive::{Key, MemoryDestination, Object, Opener, Reader, SegmentName, SnapshotName, Timeline};
+use backup::{Key, MemoryDestination, Object, Opener, Reader, SegmentName, SnapshotName, Timeline};
 use std::io::Read;
 
 const TIMELINE: Timeline = Timeline {

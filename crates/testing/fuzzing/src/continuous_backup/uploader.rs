@@ -3,7 +3,7 @@
 use super::listing::{CLUSTER, path};
 use super::seal;
 use crate::wire::Input;
-use archive::{Archive, MemoryDestination, Options, Role, Snapshot, Uploader};
+use backup::{Archive, MemoryDestination, Options, Role, Snapshot, Uploader};
 use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -22,7 +22,7 @@ struct Member {
     started: Instant,
 }
 
-impl archive::Member for Member {
+impl backup::Member for Member {
     fn ids(&self) -> (u64, u64) {
         (CLUSTER, 1)
     }
@@ -86,7 +86,7 @@ async fn upload(mut input: Input<'_>) -> bool {
         archive.append(
             [(index, 1, Some(COMMAND))],
             index as i64,
-            archive::Member::time_ms(&*member),
+            backup::Member::time_ms(&*member),
         );
     };
     (0..ENTRIES).for_each(|_| apply());

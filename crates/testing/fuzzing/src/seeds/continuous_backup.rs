@@ -2,7 +2,7 @@
 
 use crate::continuous_backup::{listing, objects, seal, uploader};
 use crate::wire::{Input, put_piece, with};
-use archive::{LogBuffer, SegmentName};
+use backup::{LogBuffer, SegmentName};
 
 /// A base snapshot at index 2 in timeline 1, and the log up to index 6.
 const TIMELINE: [[u8; 5]; 3] = [[0, 1, 2, 2, 2], [1, 1, 2, 4, 4], [1, 1, 5, 6, 6]];

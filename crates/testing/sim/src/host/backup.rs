@@ -3,7 +3,7 @@
 use super::volume::Volume;
 use crate::oracle::text;
 use crate::world::time::SkewedClock;
-use archive::{Archive, Key, Location, MemoryDestination, Reader, Target, Uploader};
+use backup::{Archive, Key, Location, MemoryDestination, Reader, Target, Uploader};
 use archive_source::{DestinationMarks, NodeSource};
 use state_machine::membership::Member;
 use node::{Environment, Handle};
@@ -54,7 +54,7 @@ impl Backup {
 
     /// Returns the task that uploads for a node.
     pub fn uploader(&self, archive: Arc<Archive>, node: Handle) -> impl Future<Output = ()> + Send + use<> {
-        let options = archive::Options {
+        let options = backup::Options {
             destination: self.number.to_string(),
             interval: Duration::from_secs(1),
             snapshot_interval: Duration::from_secs(20),

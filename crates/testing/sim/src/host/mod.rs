@@ -18,7 +18,7 @@ use crate::world::process::{NodeSetup, Process};
 use crate::world::rng::Rng;
 use crate::world::time::{Nanos, SkewedClock};
 use crate::world::transport::Outbox;
-use archive::Archive;
+use ::backup::Archive;
 use state_machine::membership::ReplacementPolicy;
 use node::{Bootstrap, Handle, MemberReplacer};
 use parking_lot::Mutex;

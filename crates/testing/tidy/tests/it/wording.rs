@@ -14,7 +14,7 @@ const READERS: &[&str] = &[
     "rpc-client/src/error.rs",
     "rpc-client/src/transport/connection.rs",
     "ctl/src/go/mod.rs",
-    "archive/src/destination/",
+    "backup/src/destination/",
     "storage-rocksdb/",
 ];
 

@@ -1,6 +1,6 @@
 //! Ranges and pruning, compared with a model that looks at each index.
 
-use archive::{PruneBug, SegmentName, SnapshotName, TimelineObjects};
+use backup::{PruneBug, SegmentName, SnapshotName, TimelineObjects};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;

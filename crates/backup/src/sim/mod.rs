@@ -84,7 +84,7 @@ fn is_found(bug: &str, seed: u64) -> bool {
         println!("{bug}: replace seed {seed} in {} with {new:?}", file!());
     } else {
         let command =
-            "QUORATE_RENEW_SEEDS=1 cargo test -p archive --features support/seeded-bugs finds_seeded_bugs";
+            "QUORATE_RENEW_SEEDS=1 cargo test -p backup --features support/seeded-bugs finds_seeded_bugs";
         println!("{bug}: seed {seed} is stale. To search for a new one, run: {command}");
     }
     false

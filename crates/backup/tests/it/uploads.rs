@@ -1,7 +1,7 @@
 //! The uploader with storage that works, and with storage that fails.
 
 use crate::faulty::{Fault, FaultyStore};
-use archive::{
+use backup::{
     Archive, Destination, Entry, Error, Key, KvHash, Member, MemoryDestination, Object, Options, PlanError,
     Reader, Result, Role, Snapshot, Target, Uploader,
 };
@@ -322,9 +322,9 @@ async fn a_lost_snapshot_is_replaced() {
     let listing = destination(&store).list().await.unwrap();
     let objects = listing
         .iter()
-        .filter_map(|(path, _)| archive::Object::parse(path));
+        .filter_map(|(path, _)| backup::Object::parse(path));
     let snapshots: Vec<_> = objects
-        .filter(|object| matches!(object, archive::Object::Snapshot(..)))
+        .filter(|object| matches!(object, backup::Object::Snapshot(..)))
         .collect();
     destination(&store).delete(&snapshots).await.unwrap();
     store.set(Fault::Full);
@@ -580,7 +580,7 @@ async fn a_listing_that_breaks_off_is_repeated() {
 #[tokio::test(start_paused = true)]
 async fn an_old_unfinished_upload_is_deleted_from_a_directory() {
     let dir = tempfile::tempdir().unwrap();
-    let location = archive::Location::Directory(dir.path().to_owned());
+    let location = backup::Location::Directory(dir.path().to_owned());
     let member = Arc::new(Candidate {
         id: 2,
         started: Instant::now(),

@@ -1,6 +1,6 @@
 //! Selection of objects for a restore.
 
-use archive::{Catalog, Object, SegmentName, SnapshotName, Target, Timeline};
+use backup::{Catalog, Object, SegmentName, SnapshotName, Target, Timeline};
 use proptest::prelude::*;
 
 const TIMELINE: Timeline = Timeline {
