@@ -50,6 +50,7 @@ mod reader;
 #[cfg(test)]
 mod sim;
 mod upload;
+pub mod restore;
 
 pub use applied::log_buffer::{LogBuffer, Segment};
 pub use applied::state::RestorablePoint;

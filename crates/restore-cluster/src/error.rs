@@ -13,7 +13,7 @@ pub enum Error {
     Archive(#[from] backup::Error),
     /// The newest state cannot be restored without a choice or a loss.
     #[error("{0}. Restore the members with `quorateutl restore`")]
-    Restore(#[from] restore::Error),
+    Restore(#[from] backup::restore::Error),
     /// The restored state cannot be converted.
     #[error("{0}")]
     Database(#[from] snapshot::Error),

@@ -6,7 +6,7 @@ use crate::point_cli::{Point, Users};
 use crate::{Result, log, progress};
 use backup::{Key, Location, Reader, Target};
 use ctl::Failure;
-use restore::{Context, Event, Replay, Request, format_time};
+use backup::restore::{Context, Event, Replay, Request, format_time};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -107,7 +107,7 @@ pub fn replay_cluster(
         return replay_with(source, request, dir, open_store);
     }
     let newest =
-        restore::newest_users(&context(&open(source)?, dir, open_store), request).map_err(failure)?;
+        backup::restore::newest_users(&context(&open(source)?, dir, open_store), request).map_err(failure)?;
     let mut replay = replay_with(source, request, dir, open_store)?;
     if let Some(newest) = newest {
         replay.keep_users(newest).map_err(failure)?;
@@ -131,8 +131,8 @@ fn replay_with(source: &Source, request: &Request, dir: &Path, open_store: &Open
     let reader = open(source)?;
     let context = context(&reader, dir, open_store);
     let mut request = *request;
-    let replay = match (restore::restore(&context, &request), request.target) {
-        (Err(restore::Error::Incomplete(shortfall)), Target::Time(time_ms))
+    let replay = match (backup::restore::restore(&context, &request), request.target) {
+        (Err(backup::restore::Error::Incomplete(shortfall)), Target::Time(time_ms))
             if shortfall.is_after_end() && time_ms <= now_ms() =>
         {
             #[expect(
@@ -143,7 +143,7 @@ fn replay_with(source: &Source, request: &Request, dir: &Path, open_store: &Open
                 (time_ms + IDLE_MS).saturating_sub(now_ms()),
             ));
             request.idle_ms = IDLE_MS;
-            restore::restore(&context, &request)
+            backup::restore::restore(&context, &request)
         }
         (result, _) => result,
     };
@@ -165,9 +165,9 @@ pub fn now_ms() -> u64 {
 }
 
 /// Converts an error, with the exit code of its kind.
-pub fn failure(error: restore::Error) -> Failure {
+pub fn failure(error: backup::restore::Error) -> Failure {
     match error {
-        restore::Error::Local(_) => Failure::io(error),
+        backup::restore::Error::Local(_) => Failure::io(error),
         _ => Failure::error(error),
     }
 }

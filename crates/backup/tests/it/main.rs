@@ -4,3 +4,4 @@ mod catalog;
 mod faulty;
 mod pruning;
 mod uploads;
+mod restore;

@@ -6,7 +6,7 @@ use backup::{Catalog, Location, Reader, Timeline, TimelineObjects, Usage};
 use ctl::Failure;
 use ctl::go;
 use ctl::print::Summary;
-use restore::{Depth, format_time as time};
+use backup::restore::{Depth, format_time as time};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use storage_engines::Engines;
@@ -150,7 +150,7 @@ pub fn verify(flags: &Verify, engines: Engines) -> Result<Summary> {
         None => (std::path::Path::new(""), Depth::Names),
     };
     let open_store = |path: &std::path::Path| crate::engine::Engine::temporary(engines).open(path);
-    let verified = restore::verify(
+    let verified = backup::restore::verify(
         &source::context(&reader, dir, &open_store),
         flags.source.timeline,
         depth,

@@ -26,8 +26,8 @@ pub fn run(flags: &Prune, printer: &Printer) -> Result<Summary> {
     let reader = source::open(&flags.source)?;
     let retention_ms = u64::try_from(flags.retention.unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
     let expired = match whole {
-        Some(timeline) => restore::whole_timeline(&reader, timeline, flags.accept_loss),
-        None => restore::expired(&reader, only, source::now_ms(), retention_ms),
+        Some(timeline) => backup::restore::whole_timeline(&reader, timeline, flags.accept_loss),
+        None => backup::restore::expired(&reader, only, source::now_ms(), retention_ms),
     };
     let expired = expired.map_err(|error| Failure::error(format!("nothing was deleted: {error}")))?;
     let others = whole.map(|timeline| other_files(&reader, timeline)).transpose()?;

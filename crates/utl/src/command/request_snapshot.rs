@@ -5,14 +5,14 @@ use crate::{Result, log, source};
 use backup::{Location, Target};
 use ctl::Failure;
 use ctl::print::Summary;
-use restore::{Request, format_time};
+use backup::restore::{Request, format_time};
 use serde_json::json;
 
 pub fn run(flags: &RequestSnapshot) -> Result<Summary> {
     let reader = source::open(&flags.source)?;
     let mut request = Request::new(Target::Latest);
     request.timeline = flags.source.timeline;
-    let timeline = restore::select_in(&reader, &request).map_err(source::failure)?;
+    let timeline = backup::restore::select_in(&reader, &request).map_err(source::failure)?;
     let catalog = reader.catalog().map_err(Failure::error)?;
     let newest = catalog
         .timelines

@@ -9,7 +9,7 @@ use snapshot::{BboltReader, Progress, Restored};
 use ctl::Failure;
 use ctl::print::Summary;
 use state_machine::membership::{Cluster, InitialCluster, check_urls};
-use restore::Replay;
+use backup::restore::Replay;
 use serde_json::json;
 use startup::data_dir::NextRevision;
 use std::fs::File;

@@ -96,7 +96,7 @@ pub fn run(flags: &RestorePrefix, printer: &Printer, engines: Engines) -> Result
 }
 
 /// Converts the flags that select a state of a continuous backup.
-fn request(flags: &RestorePrefix) -> Result<restore::Request> {
+fn request(flags: &RestorePrefix) -> Result<backup::restore::Request> {
     let from = &flags.source.from;
     source::request(&flags.source, &flags.point).map_err(|mut failure| {
         // A snapshot needs none of these flags, so its name may just be mistyped.

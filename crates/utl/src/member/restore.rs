@@ -23,13 +23,13 @@ use support::member_dir;
 /// The data that the flags name.
 enum Origin<'a> {
     Snapshot(&'a Path),
-    Backup(Source, restore::Request),
+    Backup(Source, backup::restore::Request),
 }
 
 /// That data, read and verified.
 enum State {
     Snapshot(Box<BboltReader>),
-    Backup(Box<restore::Replay>),
+    Backup(Box<backup::restore::Replay>),
 }
 
 pub(super) fn run(flags: &Restore, machine: &Machine) -> Result<Summary> {
@@ -396,7 +396,7 @@ fn command_for_others(flags: &Restore, plan: Plan, corrected: Option<&InitialClu
         ("from", flags.from.clone()),
         ("timeline", flags.timeline.map(|timeline| timeline.to_string())),
         // In UTC, because the machines may have different time zones.
-        ("to-time", point.to_time.map(restore::format_time)),
+        ("to-time", point.to_time.map(backup::restore::format_time)),
         (
             "to-revision",
             point.to_revision.map(|revision| revision.to_string()),

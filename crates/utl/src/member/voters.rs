@@ -69,7 +69,7 @@ impl Recorded {
         Some(Recorded { members, ids })
     }
 
-    pub(super) fn of_backup(reader: &backup::Reader, replay: &restore::Replay) -> Option<Recorded> {
+    pub(super) fn of_backup(reader: &backup::Reader, replay: &backup::restore::Replay) -> Option<Recorded> {
         Some(Recorded {
             members: serde_json::from_slice(&reader.members(replay.timeline()).ok()??).ok()?,
             ids: replay

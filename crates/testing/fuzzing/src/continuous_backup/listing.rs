@@ -112,13 +112,13 @@ fn decide(catalog: &Catalog, usage: &Usage) {
                 reached = segment.last;
             }
         }
-        let request = restore::Request::new(target);
-        let Ok(timeline) = restore::select(catalog, usage, &request) else {
+        let request = backup::restore::Request::new(target);
+        let Ok(timeline) = backup::restore::select(catalog, usage, &request) else {
             continue;
         };
         for range in catalog.timelines[&timeline].restorable_ranges() {
             let _ =
-                restore::shortfall(catalog, usage, timeline, &request, range.end()).map(|it| it.to_string());
+                backup::restore::shortfall(catalog, usage, timeline, &request, range.end()).map(|it| it.to_string());
         }
     }
     if let Some(expiry) = backup::expired_objects(catalog, u64::MAX, Duration::ZERO, second, |_, _| {

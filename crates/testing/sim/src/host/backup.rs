@@ -97,14 +97,14 @@ impl Backup {
     pub fn restore_latest(&self, volume: &Volume) -> Result<Arc<mvcc::View>, String> {
         let open_store = volume.opener();
         self.read(|reader| {
-            let context = restore::Context {
+            let context = backup::restore::Context {
                 reader,
                 dir: &volume.dir,
                 open_store: &*open_store,
                 progress: startup::data_dir::log_progress,
                 report: &|_| {},
             };
-            restore::restore(&context, &restore::Request::new(Target::Latest)).map(|replay| replay.view())
+            backup::restore::restore(&context, &backup::restore::Request::new(Target::Latest)).map(|replay| replay.view())
         })
     }
 }

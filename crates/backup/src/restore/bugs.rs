@@ -1,7 +1,7 @@
 //! Seeded bugs of restores, checks and pruning.
 
 support::seeded_bugs::declare! {
-    /// Bugs that the model in this crate's tests must find.
+    /// Bugs that the model in this module's tests must find.
     pub enum RestoreBug {
         /// A restore succeeds although the log ends at a gap.
         IgnoresGap,
@@ -31,7 +31,7 @@ support::seeded_bugs::declare! {
 }
 
 support::seeded_bugs::declare! {
-    /// Differences between the reported ranges and a restore, which this crate's tests must find.
+    /// Differences between the reported ranges and a restore, which this module's tests must find.
     pub enum RangeBug {
         /// A time between two snapshots of the same state is refused.
         IgnoresIdleSnapshot,
@@ -41,7 +41,7 @@ support::seeded_bugs::declare! {
 }
 
 support::seeded_bugs::declare! {
-    /// Bugs in the use of marks and checksums, which this crate's tests must find.
+    /// Bugs in the use of marks and checksums, which this module's tests must find.
     pub enum MarkBug {
         /// A segment with the next index counts as the continuation of a state.
         JoinsAnyHistory,
@@ -55,7 +55,7 @@ support::seeded_bugs::declare! {
 }
 
 support::seeded_bugs::declare! {
-    /// Bugs in the store for a new member, which this crate's tests must find.
+    /// Bugs in the store for a new member, which this module's tests must find.
     #[non_exhaustive]
     pub enum MemberStoreBug {
         /// The terms and the position of the previous cluster's log stay.
@@ -70,7 +70,7 @@ support::seeded_bugs::declare! {
 }
 
 support::seeded_bugs::declare! {
-    /// Bugs in the users of a restored state, which this crate's tests must find.
+    /// Bugs in the users of a restored state, which this module's tests must find.
     pub enum UsersBug {
         /// The users of the restored point stay.
         OldUsersStay,

@@ -3,9 +3,9 @@
 //! A missing end of the log is an error, but a single missing segment is only a warning, because a crash of the uploader
 //! leaves one. A time well past the end of the backup is an error too: an idle cluster looks the same as a stopped backup.
 
-use crate::inventory::parse;
-use crate::{Error, MarkBug, RangeBug, RestoreBug, Result};
-use backup::{
+use crate::restore::inventory::parse;
+use crate::restore::{Error, MarkBug, RangeBug, RestoreBug, Result};
+use crate::{
     Catalog, Conflict, Extent, PlanError, Point, Reader, Target, Timeline, TimelineObjects, Usage,
     format_time,
 };

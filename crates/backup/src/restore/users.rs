@@ -1,8 +1,8 @@
 //! The newest users of a backup, which a restore keeps. People revoke a leaked password first, and restore afterwards.
 
-use crate::replay::{AuthRows, read_auth_rows};
-use crate::{Context, Error, Replay, Request, Result, UsersBug, restore};
-use backup::{PlanError, Point, Target, Timeline};
+use crate::restore::replay::{AuthRows, read_auth_rows};
+use crate::restore::{Context, Error, Replay, Request, Result, UsersBug, restore};
+use crate::{PlanError, Point, Target, Timeline};
 use support::seeded_bugs::seeded_bug;
 
 /// Users, roles, passwords, whether authentication is enabled, and the auth revision, on which tokens depend.

@@ -2,7 +2,7 @@
 //!
 //! The result must equal the restore of a snapshot file of the same state: the members of one cluster can take either way.
 
-use crate::MemberStoreBug;
+use crate::restore::MemberStoreBug;
 use snapshot::{Error, Restored, Result};
 use model::{KeyRange, Revision};
 use mvcc::{Read, Store};

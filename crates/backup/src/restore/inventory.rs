@@ -1,8 +1,8 @@
 //! The objects of a destination that is in use, without those that turned out to be unusable.
 
-use crate::continuity::{Names, is_other_history};
-use crate::{Context, Error, Event, MarkBug, Replay, Result};
-use backup::{Catalog, Object, SegmentName, Target, Timeline, TimelineObjects, Usage};
+use crate::restore::continuity::{Names, is_other_history};
+use crate::restore::{Context, Error, Event, MarkBug, Replay, Result};
+use crate::{Catalog, Object, SegmentName, Target, Timeline, TimelineObjects, Usage};
 use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,9 +1,9 @@
 //! Checks of a backup without a restore that is kept.
 
-use crate::inventory::Inventory;
-use crate::select::{select, shortfall};
-use crate::{Context, Error, Replay, Request, RestoreBug, Result};
-use backup::{Catalog, KvHash, Object, Point, SegmentName, Target, Timeline, Usage};
+use crate::restore::inventory::Inventory;
+use crate::restore::select::{select, shortfall};
+use crate::restore::{Context, Error, Replay, Request, RestoreBug, Result};
+use crate::{Catalog, KvHash, Object, Point, SegmentName, Target, Timeline, Usage};
 use support::seeded_bugs::seeded_bug;
 
 /// The extent of a check.

@@ -1,6 +1,6 @@
 //! The means of a restore, and the events that it reports.
 
-use backup::{Reader, SnapshotName, Timeline};
+use crate::{Reader, SnapshotName, Timeline};
 use snapshot::Steps;
 use std::path::Path;
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! A temporary store: a base snapshot, and then log entries, as a member applies them.
 
-use crate::continuity::{Head, link_after};
-use crate::member_store::{move_store, replace_cluster};
-use crate::{Context, Error, Event, MemberStoreBug, RestoreBug, Result, UsersBug};
+use crate::restore::continuity::{Head, link_after};
+use crate::restore::member_store::{move_store, replace_cluster};
+use crate::restore::{Context, Error, Event, MemberStoreBug, RestoreBug, Result, UsersBug};
 use state_machine::{Client, StateMachine};
-use backup::{Entry, KvHash, Object, Point, SnapshotName, Target, Timeline};
+use crate::{Entry, KvHash, Object, Point, SnapshotName, Target, Timeline};
 use snapshot::{BboltReader, Restored, Steps};
 use model::{ClusterId, LogIndex, MemberId, Term};
 use support::seeded_bugs::seeded_bug;
@@ -69,7 +69,7 @@ impl Replay {
             reader.linked_snapshot(timeline, snapshot, &mut file, &progress)
         };
         let read = read.map_err(|error| match error {
-            backup::Error::Io(error) => local(error),
+            crate::Error::Io(error) => local(error),
             error => error.into(),
         })?;
         file.flush().map_err(local)?;

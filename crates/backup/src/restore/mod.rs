@@ -1,9 +1,9 @@
 //! Restores, verifies and prunes a continuous backup.
 //!
 //! A restore returns the requested state or an error. It returns an earlier state only if the request accepts the loss.
-//! [`select`] and [`shortfall`] are pure. [`restore`] and [`verify`] read through an [`backup::Reader`], and apply the
+//! [`select`] and [`shortfall`] are pure. [`restore`] and [`verify`] read through an [`crate::Reader`], and apply the
 //! log with the state machine of the members. The restorable ranges come from
-//! [`backup::TimelineObjects::restorable_ranges`].
+//! [`crate::TimelineObjects::restorable_ranges`].
 
 mod bugs;
 mod context;
@@ -18,7 +18,7 @@ mod select;
 mod users;
 mod verify;
 
-pub use backup::{Point, format_time};
+pub use crate::{Point, format_time};
 pub use bugs::{MarkBug, MemberStoreBug, RangeBug, RestoreBug, UsersBug};
 pub use context::{Context, Event};
 pub use error::{Error, Result};

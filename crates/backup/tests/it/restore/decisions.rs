@@ -2,9 +2,9 @@
 //!
 //! `QUORATE_SEEDS` selects other backups.
 
-use crate::history::{History, Stored, reader};
+use crate::restore::history::{History, Stored, reader};
 use backup::{Target, Timeline};
-use restore::{Context, Depth, Error, Request, RestoreBug};
+use backup::restore::{Context, Depth, Error, Request, RestoreBug};
 use std::sync::Arc;
 use storage::memory::MemoryBackend;
 use support::SplitMix64;
@@ -125,7 +125,7 @@ fn random_request(random: &mut SplitMix64, histories: &[History]) -> Request {
 }
 
 fn check_restore(context: &Context<'_>, histories: &[History], request: &Request) -> Result<(), String> {
-    let result = restore::restore(context, request);
+    let result = backup::restore::restore(context, request);
     let is_right = match (expected(histories, request), &result) {
         (Expected::Refusal, Err(error)) => !matches!(error, Error::Local(_) | Error::Destination(_)),
         (Expected::Choice, Err(error)) => error.to_string().contains("--timeline"),
@@ -172,7 +172,7 @@ fn check_verify(context: &Context<'_>, histories: &[History]) -> Result<(), Stri
         .flat_map(|history| &history.states)
         .any(|state| state.is_unknown);
     for depth in [Depth::Names, Depth::Contents] {
-        let verified = restore::verify(context, None, depth);
+        let verified = backup::restore::verify(context, None, depth);
         let passes = verified
             .as_ref()
             .is_ok_and(|found| found.problems.is_empty() && found.old_gaps.is_empty());
@@ -186,7 +186,7 @@ fn check_verify(context: &Context<'_>, histories: &[History]) -> Result<(), Stri
 
 /// Prunes with a clock that is far ahead.
 fn check_prune(context: &Context<'_>, histories: &mut [History], retention_ms: u64) -> Result<(), String> {
-    let expired = restore::expired(context.reader, None, u64::MAX, retention_ms).unwrap_or_default();
+    let expired = backup::restore::expired(context.reader, None, u64::MAX, retention_ms).unwrap_or_default();
     for history in histories {
         let newest = (1..history.states.len()).rfind(|index| history.is_restorable(*index));
         let end_ms = history
@@ -239,7 +239,7 @@ fn check_removal(context: &Context<'_>, histories: &[History], accept_loss: bool
                 && (base.last + 1..=last).all(is_logged)
                 && (continues || accept_loss)
         });
-        let result = restore::whole_timeline(context.reader, history.timeline, accept_loss);
+        let result = backup::restore::whole_timeline(context.reader, history.timeline, accept_loss);
         let is_right = match &result {
             Ok(objects) => {
                 let is_listed = |stored: &Stored| objects.iter().any(|(object, _)| *object == stored.object);

@@ -1,10 +1,10 @@
 //! The users of a restored point, compared with those that the cluster had last.
 
-use crate::decisions::with_context;
-use crate::history::History;
+use crate::restore::decisions::with_context;
+use crate::restore::history::History;
 use backup::{Target, Timeline};
 use model::pb::etcdserverpb as pb;
-use restore::{Context, Error, Replay, Request, UsersBug};
+use backup::restore::{Context, Error, Replay, Request, UsersBug};
 use std::ops::Bound;
 use storage::ColumnFamily;
 use support::SplitMix64;
@@ -56,8 +56,8 @@ fn auth_rows(replay: &Replay) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 fn restore_cluster(context: &Context<'_>, request: &Request) -> Result<Replay, Error> {
-    let users = restore::newest_users(context, request)?;
-    let mut replay = restore::restore(context, request)?;
+    let users = backup::restore::newest_users(context, request)?;
+    let mut replay = backup::restore::restore(context, request)?;
     users.map_or(Ok(()), |users| replay.keep_users(users))?;
     Ok(replay)
 }
@@ -76,8 +76,8 @@ fn check(seed: u64) -> Result<(), String> {
     request.timeline = random.one_in(2).then_some(first.timeline);
     let mut newest = Vec::new();
     with_context(&histories, |context| {
-        newest = auth_rows(&restore::restore(context, &Request::new(Target::Latest)).unwrap());
-        let own = auth_rows(&restore::restore(context, &request).unwrap());
+        newest = auth_rows(&backup::restore::restore(context, &Request::new(Target::Latest)).unwrap());
+        let own = auth_rows(&backup::restore::restore(context, &request).unwrap());
         let replay = restore_cluster(context, &request).map_err(|error| error.to_string())?;
         let is_right = auth_rows(&replay) == newest
             && (replay.revision(), replay.hash().unwrap().hash) == (state.revision, state.hash)

@@ -1,13 +1,13 @@
 //! The store that a replay leaves to a member, compared with the restore of a snapshot file.
 
-use crate::history::{History, reader};
+use crate::restore::history::{History, reader};
 use backup::{Target, Timeline};
 use model::Request;
 use model::pb::etcdserverpb as pb;
 use model::pb::membershippb::ClusterVersionSetRequest;
 use model::pb::mvccpb::KeyValue;
 use prost::Message;
-use restore::{Context, MemberStoreBug};
+use backup::restore::{Context, MemberStoreBug};
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -106,9 +106,9 @@ fn check(seed: u64) -> Result<(), String> {
         progress: |_| Box::new(|_, _| {}),
         report: &|_| {},
     };
-    let mut latest = restore::Request::new(Target::Latest);
+    let mut latest = backup::restore::Request::new(Target::Latest);
     latest.accept_loss = true;
-    let replay = restore::restore(&context, &latest).unwrap();
+    let replay = backup::restore::restore(&context, &latest).unwrap();
     let mut bases = history.objects.iter().filter(|stored| stored.is_snapshot());
     let has_replayed = bases.all(|base| (base.last as u64) < replay.applied());
     let mut rows = Batch::new();

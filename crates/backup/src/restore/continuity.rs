@@ -2,7 +2,7 @@
 //!
 //! Objects of earlier versions have less evidence: terms, and the checksums in names. Only a contradiction ends a restore.
 
-use backup::{Entry, Linked, SegmentName};
+use crate::{Entry, Linked, SegmentName};
 use state_machine::lineage::{Lineage, Relation, compare};
 use std::collections::BTreeSet;
 

@@ -2,10 +2,10 @@
 //!
 //! Snapshots come first in each result, so that an interrupted deletion leaves no gap.
 
-use crate::inventory::parse;
-use crate::select::select;
-use crate::{Error, Request, RestoreBug, Result};
-use backup::{
+use crate::restore::inventory::parse;
+use crate::restore::select::select;
+use crate::restore::{Error, Request, RestoreBug, Result};
+use crate::{
     Catalog, Conflict, Extent, Object, PlanError, Reader, SegmentName, SnapshotName, Target, Timeline, Usage,
 };
 use support::seeded_bugs::seeded_bug;

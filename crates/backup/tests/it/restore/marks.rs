@@ -1,9 +1,9 @@
 //! Backups with a second history or with marks, compared with what the operator and the clusters did.
 
-use crate::decisions::with_context;
-use crate::history::History;
+use crate::restore::decisions::with_context;
+use crate::restore::history::History;
 use backup::{Target, Timeline};
-use restore::{Context, Depth, Error, MarkBug, Request};
+use backup::restore::{Context, Depth, Error, MarkBug, Request};
 use support::SplitMix64;
 
 const SEEDS: u64 = 30;
@@ -24,7 +24,7 @@ fn intact(random: &mut SplitMix64, number: u64, revision: i64) -> History {
 }
 
 fn hash(context: &Context<'_>, target: Target) -> Result<u32, Error> {
-    restore::restore(context, &Request::new(target)).map(|replay| replay.hash().unwrap().hash)
+    backup::restore::restore(context, &Request::new(target)).map(|replay| replay.hash().unwrap().hash)
 }
 
 fn ensure(holds: bool, rule: &str) -> Result<(), String> {
@@ -45,7 +45,7 @@ fn check_mixture(random: &mut SplitMix64) -> Result<(), String> {
     with_context(&[mixed], |context| {
         let mut request = Request::new(Target::Latest);
         request.accept_loss = true;
-        let replay = restore::restore(context, &request).map_err(|error| error.to_string())?;
+        let replay = backup::restore::restore(context, &request).map_err(|error| error.to_string())?;
         ensure(replay.applied() <= cut as u64, "a restore joins two histories")
     })
 }
@@ -72,7 +72,7 @@ fn check_log(random: &mut SplitMix64) -> Result<(), String> {
     })?;
     history.objects.retain(|stored| stored.last < last - 1);
     with_context(&[history], |context| {
-        let problems = restore::verify(context, None, Depth::Names).unwrap().problems;
+        let problems = backup::restore::verify(context, None, Depth::Names).unwrap().problems;
         ensure(
             hash(context, Target::Latest).is_err() && !problems.is_empty(),
             "the end of the log is lost",
@@ -93,9 +93,9 @@ fn check_use(random: &mut SplitMix64) -> Result<(), String> {
     }
     with_context(&histories, |context| {
         let reader = context.reader;
-        let removable = || timelines.map(|timeline| restore::whole_timeline(reader, timeline, true).is_ok());
+        let removable = || timelines.map(|timeline| backup::restore::whole_timeline(reader, timeline, true).is_ok());
         let is_valid = || {
-            restore::verify(context, None, Depth::Names)
+            backup::restore::verify(context, None, Depth::Names)
                 .unwrap()
                 .problems
                 .is_empty()
@@ -110,7 +110,7 @@ fn check_use(random: &mut SplitMix64) -> Result<(), String> {
                     .iter()
                     .all(|name| error.to_string().contains(&name.to_string()));
                 ensure(action != 0 && names_both && !is_valid(), "a needless choice")?;
-                let prunes = restore::expired(reader, None, u64::MAX, 0).is_ok();
+                let prunes = backup::restore::expired(reader, None, u64::MAX, 0).is_ok();
                 ensure(
                     !prunes && removable() == [false; 2],
                     "a timeline in use can be deleted",

@@ -1,9 +1,9 @@
 //! A restore: the newest usable snapshot before the target, and the log after it.
 
-use crate::inventory::Inventory;
-use crate::select::{self, select, untimed};
-use crate::{Context, Error, Event, Replay, Request, RestoreBug, Result};
-use backup::{Point, Target};
+use crate::restore::inventory::Inventory;
+use crate::restore::select::{self, select, untimed};
+use crate::restore::{Context, Error, Event, Replay, Request, RestoreBug, Result};
+use crate::{Point, Target};
 use support::seeded_bugs::seeded_bug;
 
 /// A crash of the uploader and a lost object leave the same claim behind.

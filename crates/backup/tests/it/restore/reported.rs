@@ -1,9 +1,9 @@
 //! The ranges that a listing reports, compared with the results of restores, of checks and of pruning.
 
-use crate::decisions::{SEEDS, with_context};
-use crate::history::History;
+use crate::restore::decisions::{SEEDS, with_context};
+use crate::restore::history::History;
 use backup::{Target, Timeline, TimelineObjects};
-use restore::{Context, Depth, Error, RangeBug, Request};
+use backup::restore::{Context, Depth, Error, RangeBug, Request};
 use support::SplitMix64;
 
 const TIMELINE: Timeline = Timeline {
@@ -37,7 +37,7 @@ fn check_targets(context: &Context<'_>, history: &History) -> Result<(), String>
         });
         let state = (1..states.len()).rfind(|index| history.is_before(*index, target));
         let expected = state.filter(|_| is_reported).map(|index| states[index].hash);
-        let found = match restore::restore(context, &Request::new(target)) {
+        let found = match backup::restore::restore(context, &Request::new(target)) {
             Ok(replay) => Some(replay.hash().unwrap().hash),
             Err(Error::Incomplete(_) | Error::TooOld(_) | Error::Plan(_)) => None,
             Err(error) => return Err(format!("{target:?}: {error}")),
@@ -51,10 +51,10 @@ fn check_targets(context: &Context<'_>, history: &History) -> Result<(), String>
 
 fn check_newest(context: &Context<'_>) -> Result<(), String> {
     let reported = objects(context).restorable_to_end().map(|range| range.end());
-    let restored = restore::restore(context, &Request::new(Target::Latest)).ok();
+    let restored = backup::restore::restore(context, &Request::new(Target::Latest)).ok();
     let restored = restored.map(|replay| (replay.applied(), replay.revision(), replay.time_ms()));
     let verified = [Depth::Names, Depth::Contents].map(|depth| {
-        let verified = restore::verify(context, None, depth).ok()?;
+        let verified = backup::restore::verify(context, None, depth).ok()?;
         verified.newest.filter(|_| verified.problems.is_empty())
     });
     let is_equal = restored == reported.map(|end| (end.index, end.revision, end.time_ms));
@@ -74,7 +74,7 @@ fn check_prune(context: &Context<'_>, retention_ms: u64) -> Result<(), String> {
     let mut before = times();
     let end_ms = before.last().copied().unwrap_or_default();
     before.retain(|time_ms| time_ms + retention_ms >= end_ms);
-    let expired = restore::expired(context.reader, None, u64::MAX, retention_ms).unwrap_or_default();
+    let expired = backup::restore::expired(context.reader, None, u64::MAX, retention_ms).unwrap_or_default();
     let expired: Vec<_> = expired.into_iter().map(|(object, _)| object).collect();
     context.reader.delete(&expired).unwrap();
     let lost = || format!("pruning {expired:?} loses a time within {retention_ms} ms");

@@ -1,12 +1,12 @@
 //! Errors of a restore. Their texts name the flags of `quorateutl`.
 
-use crate::Shortfall;
-use backup::{PlanError, Point, Timeline};
+use crate::restore::Shortfall;
+use crate::{PlanError, Point, Timeline};
 use std::io;
 use std::path::Path;
 use thiserror::Error;
 
-/// Result of this crate.
+/// Result of this module.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// The cause of a failed restore or check.
@@ -89,7 +89,7 @@ pub enum Error {
     UnknownEntry(u64),
     /// The destination cannot be read. A later attempt may succeed.
     #[error("{0}")]
-    Destination(backup::Error),
+    Destination(crate::Error),
     /// Temporary files or the temporary store cannot be used.
     #[error("{0}")]
     Local(String),
@@ -105,10 +105,10 @@ impl Error {
     }
 }
 
-impl From<backup::Error> for Error {
-    fn from(error: backup::Error) -> Error {
+impl From<crate::Error> for Error {
+    fn from(error: crate::Error) -> Error {
         match error {
-            backup::Error::Object { object, reason } => Error::Damaged { object, reason },
+            crate::Error::Object { object, reason } => Error::Damaged { object, reason },
             error => Error::Destination(error),
         }
     }
