@@ -51,6 +51,8 @@ mod reader;
 mod sim;
 mod upload;
 pub mod restore;
+#[cfg(target_os = "linux")]
+pub mod source;
 
 pub use applied::log_buffer::{LogBuffer, Segment};
 pub use applied::state::RestorablePoint;

@@ -2,7 +2,7 @@
 
 use anyhow::Context;
 use backup::{Archive, Key, Location, Reader, Uploader};
-use archive_source::{DestinationMarks, NodeSource, log_archive};
+use backup::source::{DestinationMarks, NodeSource, log_archive};
 use config::Backup;
 use futures::future::BoxFuture;
 use node::Handle;

@@ -4,7 +4,7 @@ use super::volume::Volume;
 use crate::oracle::text;
 use crate::world::time::SkewedClock;
 use backup::{Archive, Key, Location, MemoryDestination, Reader, Target, Uploader};
-use archive_source::{DestinationMarks, NodeSource};
+use backup::source::{DestinationMarks, NodeSource};
 use state_machine::membership::Member;
 use node::{Environment, Handle};
 use startup::Restored;

@@ -281,7 +281,7 @@ impl Host {
                 .backup
                 .as_ref()
                 .and_then(|_| Archive::new(&resources.registry).ok().map(Arc::new));
-            resources.archive = archive.clone().map(archive_source::log_archive);
+            resources.archive = archive.clone().map(::backup::source::log_archive);
         });
         let process = &*self.process.insert(running.map_err(Error::Fault)?);
         self.volume

@@ -1,6 +1,6 @@
 //! The backup's destination as the place for the marks of promotions.
 
-use backup::{Destination, DestinationOpener, Key};
+use crate::{Destination, DestinationOpener, Key};
 use futures::future::BoxFuture;
 use startup::PromotionMarks;
 use tokio::sync::Mutex;
@@ -46,7 +46,7 @@ impl DestinationMarks {
             .ok_or_else(|| "the destination is not open".to_owned())
     }
 
-    async fn checked<T>(&self, result: backup::Result<T>) -> Result<T, String> {
+    async fn checked<T>(&self, result: crate::Result<T>) -> Result<T, String> {
         if result.is_err() && self.open.is_some() {
             *self.opened.lock().await = None;
         }

@@ -6,7 +6,7 @@ mod redaction;
 
 pub use marks::DestinationMarks;
 
-use backup::{Archive, Notice, Role, Snapshot};
+use crate::{Archive, Notice, Role, Snapshot};
 use futures::future::BoxFuture;
 use model::{Command, MemberEvent, Request, Revision};
 use node::{AppliedEntry, Handle, SnapshotSource};
@@ -62,7 +62,7 @@ impl NodeSource {
     }
 }
 
-impl backup::Member for NodeSource {
+impl crate::Member for NodeSource {
     fn ids(&self) -> (u64, u64) {
         (self.0.cluster_id().0, self.0.member_id().0)
     }
@@ -153,7 +153,7 @@ fn snapshot(source: SnapshotSource) -> Snapshot {
         revision: source.revision.0,
         hash: Box::new(move || {
             let hash = view.hash_kv().ok()?;
-            Some(backup::KvHash {
+            Some(crate::KvHash {
                 hash: hash.hash,
                 compact_revision: hash.compact_revision.0,
                 revision: hash.hash_revision.0,
