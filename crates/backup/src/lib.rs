@@ -53,6 +53,8 @@ mod upload;
 pub mod restore;
 #[cfg(target_os = "linux")]
 pub mod source;
+#[cfg(target_os = "linux")]
+pub mod bootstrap;
 
 pub use applied::log_buffer::{LogBuffer, Segment};
 pub use applied::state::RestorablePoint;

@@ -122,7 +122,7 @@ fn open(settings: Option<Backup>) -> anyhow::Result<(Reader, Location)> {
 /// Returns the members in the newest state of the backup. Blocks.
 pub fn members(settings: Option<Backup>) -> anyhow::Result<Vec<state_machine::membership::Member>> {
     let (reader, _) = open(settings)?;
-    restore_cluster::backup_members(&reader).map_err(|error| anyhow::anyhow!("{error}"))
+    backup::bootstrap::backup_members(&reader).map_err(|error| anyhow::anyhow!("{error}"))
 }
 
 /// Restores that state into `staging`. Blocks.
@@ -133,6 +133,6 @@ pub fn stage(
     founder: &NewMember,
 ) -> anyhow::Result<startup::Restored> {
     let (reader, location) = open(settings)?;
-    restore_cluster::stage((&reader, &location), open_store, staging, founder)
+    backup::bootstrap::stage((&reader, &location), open_store, staging, founder)
         .map_err(|error| anyhow::anyhow!("{error}"))
 }

@@ -6,7 +6,7 @@
 //!
 //! A recovery is safe if it knows the newest revision. It also is if the clock is right, and the cluster was behind it. A
 //! cluster gets ahead only through a margin, which the clock makes up in three hours. Until then, an operator who has lost
-//! the newest revision has to pass `--min-revision`. The model of the crate `restore-cluster` mixes all kinds of recovery.
+//! the newest revision has to pass `--min-revision`. The model of the module `backup::bootstrap` mixes all kinds of recovery.
 //!
 //! | Recovery | New revision | Why all machines agree |
 //! | --- | --- | --- |

@@ -79,7 +79,7 @@ impl Backup {
     }
 
     pub fn members(&self) -> Result<Vec<Member>, String> {
-        self.read(restore_cluster::backup_members).map_err(refusal)
+        self.read(backup::bootstrap::backup_members).map_err(refusal)
     }
 
     pub fn stage(
@@ -89,7 +89,7 @@ impl Backup {
         founder: &NewMember,
     ) -> Result<Restored, String> {
         let location = Location::parse(&format!("/{}", self.number)).map_err(text)?;
-        self.read(|reader| restore_cluster::stage((reader, &location), open_store, staging, founder))
+        self.read(|reader| backup::bootstrap::stage((reader, &location), open_store, staging, founder))
             .map_err(refusal)
     }
 

@@ -2,7 +2,7 @@
 //! revision that it has seen.
 
 use super::revision_bump;
-use backup::{Object, SnapshotName, Timeline};
+use crate::{Object, SnapshotName, Timeline};
 use state_machine::membership::next_revision::{RevisionBug, after_promotion, after_restore};
 use support::SplitMix64;
 

@@ -1,6 +1,6 @@
 //! Errors of a restore on start.
 
-use backup::Location;
+use crate::Location;
 use startup::data_dir;
 use std::io;
 use thiserror::Error;
@@ -10,10 +10,10 @@ use thiserror::Error;
 pub enum Error {
     /// The destination cannot be read.
     #[error("{0}")]
-    Archive(#[from] backup::Error),
+    Archive(#[from] crate::Error),
     /// The newest state cannot be restored without a choice or a loss.
     #[error("{0}. Restore the members with `quorateutl restore`")]
-    Restore(#[from] backup::restore::Error),
+    Restore(#[from] crate::restore::Error),
     /// The restored state cannot be converted.
     #[error("{0}")]
     Database(#[from] snapshot::Error),

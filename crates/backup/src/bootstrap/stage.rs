@@ -1,11 +1,11 @@
 //! Reads the backup for a member that starts with an empty data directory.
 
-use crate::Error;
-use crate::bump::{catalog, revision_bump};
-use backup::{Location, Reader, Target};
+use crate::bootstrap::Error;
+use crate::bootstrap::bump::{catalog, revision_bump};
+use crate::{Location, Reader, Target};
 use state_machine::membership::{Cluster, Member};
 use model::ClusterId;
-use backup::restore::{Context, Event, Request};
+use crate::restore::{Context, Event, Request};
 use startup::Restored;
 use startup::data_dir::{NewMember, NextRevision, Staging, StoreOpener, log_progress};
 use tracing::{info, warn};
@@ -15,7 +15,7 @@ pub fn backup_members(reader: &Reader) -> Result<Vec<Member>, Error> {
     if reader.catalog()?.timelines.is_empty() {
         return Ok(Vec::new());
     }
-    let timeline = backup::restore::select_in(reader, &Request::new(Target::Latest))?;
+    let timeline = crate::restore::select_in(reader, &Request::new(Target::Latest))?;
     match reader.members(timeline)? {
         Some(json) => Ok(serde_json::from_slice(&json).map_err(std::io::Error::from)?),
         None => Ok(Vec::new()),
@@ -70,7 +70,7 @@ pub fn stage(
             Event::Problem(problem) => warn!(%problem, "found a problem in the continuous backup"),
         },
     };
-    let replay = backup::restore::restore(&context, &Request::new(Target::Latest))?;
+    let replay = crate::restore::restore(&context, &Request::new(Target::Latest))?;
     let (timeline, hash) = (replay.timeline(), replay.hash()?);
     let bump = revision_bump(&listing, timeline, replay.revision());
     let state = [

@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod model;
 
-use backup::{Catalog, Timeline};
+use crate::{Catalog, Timeline};
 use state_machine::membership::next_revision::{MARGIN, after_restore_on_start};
 use std::collections::BTreeSet;
 
@@ -43,7 +43,7 @@ pub(crate) fn catalog(listing: &[(String, u64)]) -> Catalog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use backup::{Object, SnapshotName};
+    use crate::{Object, SnapshotName};
 
     /// Fault: a restore on start repeats revisions of an abandoned timeline, or of an earlier restore.
     #[test]
