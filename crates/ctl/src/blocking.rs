@@ -1,4 +1,4 @@
-//! A client with blocking calls, for the crate `restore-prefix`.
+//! A client with blocking calls, for the module `import::prefix`.
 
 use crate::exit::Failure;
 use crate::replay::Replay;
@@ -11,7 +11,7 @@ use rpc_client::pb::mvccpb::KeyValue;
 use rpc_client::pb::quorate::attribution::v1::{DescribeChangeRequest, DescribeChangeResponse};
 use model::{Code, KeyRange, Rejection, sentences};
 use prost::Message;
-use restore_prefix::{CallError, Cluster, EventVisitor, History, Kv, Revisions};
+use import::prefix::{CallError, Cluster, EventVisitor, History, Kv, Revisions};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::runtime::Handle;
@@ -113,7 +113,7 @@ impl Cluster for BlockingClient {
     }
 
     fn free_bytes(&mut self) -> Option<u64> {
-        restore_prefix::free_bytes(&self.call(self.client.status(StatusRequest {})).ok()?)
+        import::prefix::free_bytes(&self.call(self.client.status(StatusRequest {})).ok()?)
     }
 
     /// Asks for a hash, which only `root` may do while authentication is enabled. etcd answers that without its log, unlike

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use document::yaml::{Event, Source};
 use document::{Concern, Format, Leaf, Path, Sink, State};
 use model::KeyRange;
-use restore_prefix::{Kv, Sorted, Sorter, new_kv, quote};
+use import::prefix::{Kv, Sorted, Sorter, new_kv, quote};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashSet};
 use std::hash::BuildHasher;

@@ -5,7 +5,7 @@ use crate::contents::Contents;
 use bytes::Bytes;
 use model::pb::etcdserverpb::RangeRequest;
 use model::{KeyRange, Rejection};
-use restore_prefix::{CallError, History, Kv, Plan, Revisions, RunError, Scope, quote};
+use import::prefix::{CallError, History, Kv, Plan, Revisions, RunError, Scope, quote};
 use support::seeded_bugs::seeded_bug;
 use std::io;
 use thiserror::Error;
@@ -155,7 +155,7 @@ fn passing_key(
             Ok(None) => {}
             Ok(found) => return Ok(found),
             Err(CallError::Rejected(Rejection::Compacted)) => return Err(ReviewError::Compacted(reviewed)),
-            Err(source) => return Err(RunError::from(restore_prefix::call_error(first, source)).into()),
+            Err(source) => return Err(RunError::from(import::prefix::call_error(first, source)).into()),
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::contents::{Builder, KVS};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use document::json::Record;
-use restore_prefix::quote;
+use import::prefix::quote;
 use serde_json::Value;
 use std::io::{Error, Result};
 

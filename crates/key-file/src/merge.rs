@@ -5,7 +5,7 @@ use crate::contents::Contents;
 use crate::options::Options;
 use crate::read::Empty;
 use bytes::Bytes;
-use restore_prefix::{Kv, Sorter, quote};
+use import::prefix::{Kv, Sorter, quote};
 use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use std::io::{Error, Result};

@@ -3,7 +3,7 @@
 use crate::upload::Upload;
 use bytes::Bytes;
 use model::pb::quorate::attribution::v1::{ImportChange, PreviewImportResponse};
-use restore_prefix::{Cluster, Difference, Plan, RunError, Scope};
+use import::prefix::{Cluster, Difference, Plan, RunError, Scope};
 use std::io;
 use std::path::Path;
 use thiserror::Error;
@@ -65,7 +65,7 @@ impl Upload {
         temp_dir: &Path,
     ) -> Result<PreviewImportResponse, PreviewError> {
         let scope = Scope {
-            revision: restore_prefix::revision(cluster, &self.range).map_err(RunError::from)?,
+            revision: import::prefix::revision(cluster, &self.range).map_err(RunError::from)?,
             range: self.range.clone(),
             prune: false,
             writes_max,

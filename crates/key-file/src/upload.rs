@@ -12,7 +12,7 @@ use bytes::{Buf, Bytes};
 use flate2::read::GzDecoder;
 use model::KeyRange;
 use model::pb::quorate::attribution::v1::{ImportChange, PreviewImportRequest};
-use restore_prefix::{Kv, TempFiles};
+use import::prefix::{Kv, TempFiles};
 use std::io::{self, Error, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 

@@ -30,7 +30,7 @@ const PREFIX: &[u8] = b"changes/";
 const KNOWN: &[u8] = b"changes-known";
 
 support::seeded_bugs::declare! {
-    /// Bugs that the model of undo in the crate `restore-prefix` must find.
+    /// Bugs that the model of undo in the module `import::prefix` must find.
     pub enum ChangeBug {
         /// Another user's revision can join a change.
         AnyUserJoins,

@@ -1,4 +1,4 @@
-//! Tells previews and dry runs whether a transaction would be accepted. The crate `restore-prefix` describes their question.
+//! Tells previews and dry runs whether a transaction would be accepted. The module `import::prefix` describes their question.
 
 use crate::shared::Shared;
 use state_machine::validate;
@@ -7,7 +7,7 @@ use node::Caller;
 
 /// Returns the error that the transaction would get, or `None` if the request is no such question.
 pub(super) fn answer(shared: &Shared, request: &TxnRequest, caller: &Caller) -> Option<node::Result<()>> {
-    let txn = restore_prefix::rehearsed(request)?;
+    let txn = import::prefix::rehearsed(request)?;
     let validated = validate::txn(&txn, shared.options.txn_ops_max).map_err(node::Error::from);
     Some(validated.and_then(|()| shared.node.keys().rehearse_txn(txn, caller)))
 }

@@ -5,7 +5,7 @@
 use super::{CPU_SECONDS, seccomp};
 use crate::read::TEMP_FILES_MAX;
 use crate::upload::RESULT_BYTES_MAX;
-use restore_prefix::TempFiles;
+use import::prefix::TempFiles;
 use rustix::process::{
     DumpableBehavior, Resource, Rlimit, Signal, getrlimit, set_dumpable_behavior,
     set_parent_process_death_signal, setrlimit,

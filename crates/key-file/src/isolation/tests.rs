@@ -5,7 +5,7 @@ use super::{GREETING, program};
 use crate::{PreviewError, Upload, upload};
 use flate2::{Compression, write::GzEncoder};
 use model::pb::quorate::attribution::v1::PreviewImportRequest;
-use restore_prefix::{TempFiles, new_kv};
+use import::prefix::{TempFiles, new_kv};
 use std::cell::RefCell;
 use std::io::Write;
 use std::path::{Path, PathBuf};

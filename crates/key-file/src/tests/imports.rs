@@ -6,7 +6,7 @@ use bytes::Bytes;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest};
 use model::pb::quorate::attribution::v1::DescribeChangeResponse;
 use model::{KeyRange, Rejection};
-use restore_prefix::{CallError, Cluster, Difference, EventVisitor, History, Kv, Plan, Revisions, Scope};
+use import::prefix::{CallError, Cluster, Difference, EventVisitor, History, Kv, Plan, Revisions, Scope};
 use std::collections::{BTreeMap, BTreeSet};
 use support::SplitMix64;
 

@@ -10,7 +10,7 @@ use ctl::print::{Format, Printer, Summary};
 use ctl::{BlockingClient, Failure, go};
 use model::KeyRange;
 use model::pb::etcdserverpb::RangeRequest;
-use restore_prefix::{Action, Cluster, Neighbours, Policy, Revisions, RunError};
+use import::prefix::{Action, Cluster, Neighbours, Policy, Revisions, RunError};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::os::unix::ffi::OsStrExt;
@@ -56,7 +56,7 @@ pub fn run(flags: &RestorePrefix, printer: &Printer, engines: Engines) -> Result
             revision,
             &cluster.clone(),
             |policy, revisions, report| {
-                restore_prefix::run_sorted(
+                import::prefix::run_sorted(
                     &mut history.latest(),
                     &range,
                     &mut cluster,
@@ -83,7 +83,7 @@ pub fn run(flags: &RestorePrefix, printer: &Printer, engines: Engines) -> Result
         replay.revision(),
         &cluster.clone(),
         |policy, revisions, report| {
-            Ok(restore_prefix::run(
+            Ok(import::prefix::run(
                 &*replay.view(),
                 &range,
                 &mut cluster,

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use clap::Args;
 use rpc_client::pb::etcdserverpb::{DeleteRangeRequest, RangeRequest};
 use rpc_client::{Client, kv};
-use restore_prefix::Revisions;
+use import::prefix::Revisions;
 use std::ffi::{OsStr, OsString};
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {

@@ -10,7 +10,7 @@ use rpc_client::pb::etcdserverpb::{
 };
 use rpc_client::{Client, kv};
 use model::{ChangeTag, KeyRange};
-use restore_prefix::Revisions;
+use import::prefix::Revisions;
 use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {

@@ -8,7 +8,7 @@ use rpc_client::pb::etcdserverpb::request_op::Request;
 use rpc_client::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use rpc_client::{Client, Outcome, kv, outlast_outage};
 use model::{ChangeTag, Rejection};
-use restore_prefix::Revisions;
+use import::prefix::Revisions;
 
 /// Writes the first copy, and collects its revisions.
 pub(super) struct FirstCopy<'a> {

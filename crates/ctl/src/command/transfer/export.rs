@@ -17,7 +17,7 @@ use bytes::Bytes;
 use clap::{Args, ValueHint};
 use key_file::{Syntax, Writer};
 use model::KeyRange;
-use restore_prefix::Pages;
+use import::prefix::Pages;
 use serde::Serialize;
 use std::ffi::OsString;
 use std::fs::File;

@@ -8,7 +8,7 @@ use crate::exit::{Failure, Result};
 use crate::manual::Page;
 use clap::Args;
 use key_file::{Format, Nesting, Options, ReviewError};
-use restore_prefix::Plan;
+use import::prefix::Plan;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;

@@ -2,7 +2,7 @@
 
 use super::session::failure;
 use crate::exit::Result;
-use restore_prefix::Plan;
+use import::prefix::Plan;
 use serde_json::{Value, json};
 
 /// Adds the revision that was compared, and all keys that would be written. Values are left out, because they can be secret.

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use clap::Args;
 use rpc_client::Outcome;
 use model::{ChangeTag, KeyRange, Rejection};
-use restore_prefix::{Action, Change, Difference, Kv, Neighbours, Plan, Revisions, Scope};
+use import::prefix::{Action, Change, Difference, Kv, Neighbours, Plan, Revisions, Scope};
 use serde_json::json;
 use std::io::{self, IsTerminal};
 use std::num::NonZeroUsize;
@@ -374,7 +374,7 @@ impl Review<'_> {
         );
         counter.hide();
         let last_write = session.cluster.client.last_write();
-        let is_unknown = matches!(result, Err(restore_prefix::RunError::Cluster(_)))
+        let is_unknown = matches!(result, Err(import::prefix::RunError::Cluster(_)))
             && last_write != Some(Outcome::NotApplied);
         if is_unknown {
             session.say(

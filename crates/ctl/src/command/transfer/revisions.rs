@@ -18,7 +18,7 @@ use rpc_client::pb::quorate::attribution::v1::{Author, AuthorsRequest, KeyRevisi
 use rpc_client::pb::quorate::console::v1::RevisionTime;
 use rpc_client::{Client, kv};
 use model::KeyRange;
-use restore_prefix::Revisions;
+use import::prefix::Revisions;
 use serde_json::json;
 use std::collections::{HashMap, HashSet, VecDeque};
 

@@ -15,7 +15,7 @@ use crate::{go, shell};
 use bytes::Bytes;
 use clap::Args;
 use model::KeyRange;
-use restore_prefix::{Change, ChangeError, Pages, Revisions, Sorted, Sorter};
+use import::prefix::{Change, ChangeError, Pages, Revisions, Sorted, Sorter};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 

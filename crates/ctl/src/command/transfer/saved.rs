@@ -4,7 +4,7 @@
 use crate::progress::Counter;
 use crate::shell;
 use key_file::{Syntax, Writer};
-use restore_prefix::{Kv, Plan};
+use import::prefix::{Kv, Plan};
 use std::io;
 use std::path::PathBuf;
 

@@ -9,7 +9,7 @@ use crate::undo;
 use bytes::Bytes;
 use rpc_client::pb::etcdserverpb::RangeRequest;
 use model::{KeyRange, Rejection};
-use restore_prefix::{CallError, Cluster, Error, RunError};
+use import::prefix::{CallError, Cluster, Error, RunError};
 use std::ffi::OsString;
 
 /// Where to find keys whose history is gone.
@@ -137,7 +137,7 @@ mod tests {
     /// Fault: an undo in a full store fails without advice, and the user compacts the history that it needs.
     #[test]
     fn a_full_store_is_told_to_keep_its_history() {
-        let error = restore_prefix::call_error(
+        let error = import::prefix::call_error(
             &"a".into(),
             CallError::Failed("etcdserver: mvcc: database space exceeded".into()),
         );

@@ -5,7 +5,7 @@ use crate::blocking::BlockingClient;
 use crate::web::json::{CallError, INTERNAL, INVALID_ARGUMENT};
 use rpc_client::Client;
 use rpc_client::pb::quorate::attribution::v1::{PreviewRollbackRequest, PreviewRollbackResponse};
-use restore_prefix::PreviewLimits;
+use import::prefix::PreviewLimits;
 
 pub(super) async fn preview(
     client: &Client,
@@ -18,7 +18,7 @@ pub(super) async fn preview(
             temp_dir: &std::env::temp_dir(),
             reserve: &|_| true,
         };
-        restore_prefix::preview_rollback(&mut cluster, &request, &limits)
+        import::prefix::preview_rollback(&mut cluster, &request, &limits)
     };
     let result = tokio::task::spawn_blocking(preview)
         .await

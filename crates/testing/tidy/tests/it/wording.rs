@@ -142,7 +142,7 @@ const FORMATS: &[(&str, &str)] = &[
     // The console offers a control for each flag that the preview of an import suggests.
     ("add --exact-prefix", "key-file/src/contents.rs"),
     ("add --exact-prefix", "key-file/src/joints.rs"),
-    ("add --exact-prefix", "restore-prefix/src/neighbours.rs"),
+    ("add --exact-prefix", "import/src/prefix/neighbours.rs"),
     ("with --document", "document/src/options.rs"),
     // It flattens a file whose refusal names this flag.
     ("Add --flatten", "document/src/options.rs"),

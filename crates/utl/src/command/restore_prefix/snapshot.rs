@@ -8,7 +8,7 @@ use snapshot::BboltReader;
 use bytes::Bytes;
 use ctl::Failure;
 use model::KeyRange;
-use restore_prefix::{Kv, RunError, Sorted, Sorter};
+use import::prefix::{Kv, RunError, Sorted, Sorter};
 use std::fs::File;
 use std::path::Path;
 use std::time::Duration;

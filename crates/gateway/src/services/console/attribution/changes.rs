@@ -7,7 +7,7 @@ use crate::status::{rejected, status};
 use node::attribution::pb;
 use model::KeyRange;
 use node::Caller;
-use restore_prefix::{PreviewLimits, RollbackError, WORKING_BYTES};
+use import::prefix::{PreviewLimits, RollbackError, WORKING_BYTES};
 use std::sync::Arc;
 use tonic::{Code, Status};
 
@@ -47,7 +47,7 @@ pub(super) async fn preview(
             temp_dir: &shared.options.resources.data_dir,
             reserve: &|bytes| charge.resize(bytes).is_ok(),
         };
-        restore_prefix::preview_rollback(local, &request, &limits)
+        import::prefix::preview_rollback(local, &request, &limits)
     };
     let response = local::run(shared, call, WORKING_BYTES, preview).await?;
     Ok(pb::PreviewRollbackResponse {

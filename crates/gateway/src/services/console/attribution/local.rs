@@ -11,7 +11,7 @@ use model::pb::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest};
 use model::{KeyRange, LeaseId, Rejection, Revision, RevisionKey};
 use mvcc::{KeyChange, Kv, Read};
 use node::Caller;
-use restore_prefix::{
+use import::prefix::{
     CallError, Cluster, EventVisitor, History, PREVIEW_BYTES_MAX, Revisions, WORKING_BYTES,
 };
 use std::io;
@@ -144,7 +144,7 @@ impl Cluster for Local<'_> {
     }
 
     fn free_bytes(&mut self) -> Option<u64> {
-        restore_prefix::free_bytes(&self.shared.node.maintenance().status(&self.caller).ok()?)
+        import::prefix::free_bytes(&self.shared.node.maintenance().status(&self.caller).ok()?)
     }
 }
 

@@ -1,9 +1,9 @@
 //! Predicts whether a cluster would accept a plan, without changing a key or raising an alarm.
 
-use crate::batch::{Write, transaction, write_bytes};
-use crate::cluster::{CallError, Cluster, RunError, call_error};
-use crate::rehearsal::Rehearsal;
-use crate::{Action, Plan, PlanBug, Revisions, probes};
+use crate::prefix::batch::{Write, transaction, write_bytes};
+use crate::prefix::cluster::{CallError, Cluster, RunError, call_error};
+use crate::prefix::rehearsal::Rehearsal;
+use crate::prefix::{Action, Plan, PlanBug, Revisions, probes};
 use bytes::Bytes;
 use model::Rejection;
 use support::seeded_bugs::seeded_bug;

@@ -1,6 +1,6 @@
 //! The calls that a run makes, and their failures.
 
-use crate::quote::quote_bytes;
+use crate::prefix::quote::quote_bytes;
 use bytes::Bytes;
 use model::Rejection;
 use model::pb::etcdserverpb::{AlarmType, RangeRequest, RangeResponse, StatusResponse, TxnRequest};

@@ -1,7 +1,7 @@
-//! The seeded bugs of this crate.
+//! The seeded bugs of this module.
 
 support::seeded_bugs::declare! {
-    /// Bugs that the model in this crate's tests must find.
+    /// Bugs that the model in this module's tests must find.
     pub enum PrefixBug {
         /// Writes do not check that the key is unchanged.
         Unconditional,

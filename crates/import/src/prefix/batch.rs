@@ -1,7 +1,7 @@
 //! Sends writes in conditional transactions.
 
-use crate::cluster::{CallError, Cluster, Error, call_error};
-use crate::{Action, PrefixBug, Revisions, UndoBug};
+use crate::prefix::cluster::{CallError, Cluster, Error, call_error};
+use crate::prefix::{Action, PrefixBug, Revisions, UndoBug};
 use bytes::Bytes;
 use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use model::pb::etcdserverpb::request_op::Request;

@@ -2,15 +2,15 @@
 //!
 //! The question is a transaction without operations. It has one condition for each write, which compares the key's
 //! revision with a string that describes the write. Members recognize that, run all their checks, and answer `true`. To
-//! etcd and to Quorate up to 0.5 it is a read whose conditions are false, and [`crate::probes`] has to take over. Unlike a
+//! etcd and to Quorate up to 0.5 it is a read whose conditions are false, and [`crate::prefix::probes`] has to take over. Unlike a
 //! method of its own, this also passes through any proxy, which adds its namespace to the keys.
 //!
 //! A real transaction whose condition is false would also predict errors exactly, but it would fill the log and could raise
 //! NOSPACE.
 
-use crate::batch::{Write, transaction};
-use crate::cluster::{CallError, Cluster};
-use crate::{Action, PlanBug};
+use crate::prefix::batch::{Write, transaction};
+use crate::prefix::cluster::{CallError, Cluster};
+use crate::prefix::{Action, PlanBug};
 use bytes::{Buf, Bytes};
 use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use model::pb::etcdserverpb::request_op::Request;

@@ -1,10 +1,10 @@
 //! Restores a backup: writes the differences while it compares.
 
-use crate::batch::{Batcher, Write};
-use crate::cluster::{Cluster, Error, RunError, call_error};
-use crate::join::{Join, Pair};
-use crate::pages::Pages;
-use crate::{Action, Policy, PrefixBug, Revisions};
+use crate::prefix::batch::{Batcher, Write};
+use crate::prefix::cluster::{Cluster, Error, RunError, call_error};
+use crate::prefix::join::{Join, Pair};
+use crate::prefix::pages::Pages;
+use crate::prefix::{Action, Policy, PrefixBug, Revisions};
 use bytes::Bytes;
 use model::KeyRange;
 use mvcc::{Kv, Read};

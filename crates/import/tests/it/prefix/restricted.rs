@@ -1,14 +1,14 @@
 //! Imports by a user with a few permitted prefixes, into a cluster with limits. It either understands rehearsals, or makes
 //! its checks where etcd does.
 
-use crate::Member;
-use crate::plans::ensure;
+use crate::prefix::Member;
+use crate::prefix::plans::ensure;
 use bytes::Bytes;
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest};
 use model::{Command, KeyRange, Rejection};
 use prost::Message;
-use restore_prefix::{CallError, Cluster, Neighbours, Plan, Revisions, Scope, new_kv};
+use import::prefix::{CallError, Cluster, Neighbours, Plan, Revisions, Scope, new_kv};
 use std::collections::BTreeMap;
 
 const WRITABLE: [&str; 2] = ["a/x/", "p/"];
@@ -75,7 +75,7 @@ impl Cluster for Restricted {
             return Err(CallError::Rejected(Rejection::RequestTooLarge));
         }
         state_machine::validate::txn(&request, 5).map_err(CallError::Rejected)?;
-        if let Some(rehearsed) = restore_prefix::rehearsed(&request).filter(|_| !self.is_etcd) {
+        if let Some(rehearsed) = import::prefix::rehearsed(&request).filter(|_| !self.is_etcd) {
             let before = (self.has_alarm, self.log.clone());
             let result = self.admit(&rehearsed);
             (self.has_alarm, self.log) = before;
@@ -197,7 +197,7 @@ fn errors_quote_only_the_beginning_of_a_key() {
     neighbours.add(&key, true);
     neighbours.add(b"shop/a", false);
     let source = CallError::Rejected(Rejection::PermissionDenied);
-    let denied = restore_prefix::Error::Call { key, source }.to_string();
+    let denied = import::prefix::Error::Call { key, source }.to_string();
     for error in [neighbours.check().unwrap_err(), denied] {
         assert!(error.len() < 1000 && error.contains("\"..."), "{error:.1000}");
     }

@@ -3,12 +3,12 @@
 //! A plan never touches a key that has a lease on either side. Such keys are locks and registrations, and a lease that
 //! is still alive does not tell whether its owner has released them.
 
-use crate::batch::{Batcher, Write, transaction, write_bytes};
-use crate::cluster::{Cluster, RunError, call_error};
-use crate::join::{Join, Pair};
-use crate::pages::Pages;
-use crate::spool::Spool;
-use crate::{Action, PlanBug, Revisions, TempFiles, UndoBug, probes};
+use crate::prefix::batch::{Batcher, Write, transaction, write_bytes};
+use crate::prefix::cluster::{Cluster, RunError, call_error};
+use crate::prefix::join::{Join, Pair};
+use crate::prefix::pages::Pages;
+use crate::prefix::spool::Spool;
+use crate::prefix::{Action, PlanBug, Revisions, TempFiles, UndoBug, probes};
 use bytes::Bytes;
 use model::{ChangeTag, KeyRange};
 use mvcc::Kv;

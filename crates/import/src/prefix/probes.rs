@@ -2,10 +2,10 @@
 //!
 //! A padded read finds the size limit, a read with many conditions finds the limit for operations, and a delete in a branch that never runs finds the permissions.
 
-use crate::PlanBug;
-use crate::batch::{Write, transaction};
-use crate::cluster::{CallError, Cluster};
-use crate::rehearsal::false_condition;
+use crate::prefix::PlanBug;
+use crate::prefix::batch::{Write, transaction};
+use crate::prefix::cluster::{CallError, Cluster};
+use crate::prefix::rehearsal::false_condition;
 use bytes::Bytes;
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{DeleteRangeRequest, RequestOp, TxnRequest};

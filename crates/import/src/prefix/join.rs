@@ -1,7 +1,7 @@
 //! A merge join of sorted saved keys with the keys of the cluster.
 
-use crate::cluster::{Cluster, Error};
-use crate::pages::Pages;
+use crate::prefix::cluster::{Cluster, Error};
+use crate::prefix::pages::Pages;
 use mvcc::Kv;
 
 /// The versions of one key.

@@ -1,6 +1,6 @@
 //! The decision for one key.
 
-use crate::PrefixBug;
+use crate::prefix::PrefixBug;
 use mvcc::Kv;
 use support::seeded_bugs::seeded_bug;
 

@@ -1,6 +1,6 @@
 //! A sequence of keys that moves to an unnamed temporary file when it grows.
 
-use crate::TempFiles;
+use crate::prefix::TempFiles;
 use bytes::{Buf, Bytes};
 use mvcc::Kv;
 use std::fs::File;

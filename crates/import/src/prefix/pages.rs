@@ -1,7 +1,7 @@
 //! Reads a range of the cluster page by page.
 
-use crate::cluster::{CallError, Cluster, Error, call_error};
-use crate::{PlanBug, PrefixBug};
+use crate::prefix::cluster::{CallError, Cluster, Error, call_error};
+use crate::prefix::{PlanBug, PrefixBug};
 use bytes::Bytes;
 use model::pb::etcdserverpb::RangeRequest;
 use model::{KeyRange, Rejection};

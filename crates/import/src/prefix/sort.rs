@@ -1,7 +1,7 @@
 //! An external merge sort of keys.
 
-use crate::spool::{CHUNK_BYTES, Reader, Spool};
-use crate::{PlanBug, TempFiles};
+use crate::prefix::spool::{CHUNK_BYTES, Reader, Spool};
+use crate::prefix::{PlanBug, TempFiles};
 use bytes::Bytes;
 use mvcc::Kv;
 use support::seeded_bugs::seeded_bug;

@@ -1,9 +1,9 @@
 //! The undo of one change, which keeps all later changes. As with `git revert`, a key is reverted if it has the value that
 //! the change left, so that several changes of a key can be undone one after the other.
 
-use crate::cluster::{CallError, Cluster, Error, RunError, call_error};
-use crate::pages::Pages;
-use crate::{Difference, Plan, Revisions, Scope, Sorted, Sorter, UndoBug};
+use crate::prefix::cluster::{CallError, Cluster, Error, RunError, call_error};
+use crate::prefix::pages::Pages;
+use crate::prefix::{Difference, Plan, Revisions, Scope, Sorted, Sorter, UndoBug};
 use bytes::Bytes;
 use model::pb::etcdserverpb::RangeRequest;
 use model::pb::quorate::attribution::v1::DescribeChangeResponse;

@@ -1,6 +1,6 @@
 //! Notices a prefix that lacks its slash: `config/shop` also matches all of `config/shop-eu/`.
 
-use crate::quote;
+use crate::prefix::quote;
 
 /// The keys that a run has seen inside and beside the folder that its prefix names.
 pub struct Neighbours {

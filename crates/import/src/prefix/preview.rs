@@ -1,7 +1,7 @@
 //! The console's rollbacks and deletions: the steps of `quoratectl rollback --dry-run`, with a result that fits in memory.
 
-use crate::cluster::{RunError, call_error, revision};
-use crate::{Change, ChangeError, Difference, History, Pages, Plan, Revisions, Scope, Sorter};
+use crate::prefix::cluster::{RunError, call_error, revision};
+use crate::prefix::{Change, ChangeError, Difference, History, Pages, Plan, Revisions, Scope, Sorter};
 use bytes::Bytes;
 use model::pb::etcdserverpb::RangeRequest;
 use model::pb::quorate::attribution::v1::{KeyWrite, PreviewRollbackRequest, PreviewRollbackResponse};

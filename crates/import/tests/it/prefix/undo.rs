@@ -2,8 +2,8 @@
 //! The member restarts, runs an earlier version for a while, and compacts. The model keeps its own record of the import.
 //! They also write during the undo, whose change can have keys with leases.
 
-use crate::plans::ensure;
-use crate::{Keys, Member, open};
+use crate::prefix::plans::ensure;
+use crate::prefix::{Keys, Member, open};
 use state_machine::changes::{ChangeBug, Operation};
 use bytes::Bytes;
 use model::pb::etcdserverpb::request_op::Request as Op;
@@ -13,7 +13,7 @@ use model::pb::etcdserverpb::{
 use model::pb::quorate::attribution::v1::DescribeChangeResponse;
 use model::{ChangeTag, KeyRange, Rejection, Request, Response, Revision};
 use mvcc::{ChangesLimit, Kv, Read, View};
-use restore_prefix::{
+use import::prefix::{
     Action, CallError, Change, ChangeError, Cluster, Difference, EventVisitor, History, Plan, Revisions,
     Scope, UndoBug, new_kv,
 };

@@ -13,7 +13,7 @@ use model::pb::etcdserverpb::{
 };
 use model::{ClusterId, Command, KeyRange, LogIndex, Rejection, Request, Response, Term};
 use mvcc::Read;
-use restore_prefix::{Action, CallError, Cluster, Policy, PrefixBug, Revisions};
+use import::prefix::{Action, CallError, Cluster, Policy, PrefixBug, Revisions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -219,7 +219,7 @@ fn check(seed: u64) -> Result<(), String> {
     let run = |member: &mut Member, policy| {
         let mut actions = Vec::new();
         let mut report = |action, key: &[u8]| actions.push((Bytes::copy_from_slice(key), action));
-        let result = restore_prefix::run(
+        let result = import::prefix::run(
             &*view,
             &range,
             member,

@@ -1,10 +1,10 @@
 //! A model of rollbacks and imports. Other clients write and compact during the comparison, the review and the writes.
 
-use crate::{Keys, Member, PREFIX};
+use crate::prefix::{Keys, Member, PREFIX};
 use bytes::Bytes;
 use model::pb::etcdserverpb::CompactionRequest;
 use model::{KeyRange, Request};
-use restore_prefix::{
+use import::prefix::{
     Action, Difference, Kv, Pages, Plan, PlanBug, Revisions, Scope, Sorted, Sorter, TempFiles, new_kv,
 };
 use std::collections::BTreeMap;
@@ -174,7 +174,7 @@ fn check_history(seed: u64, value_bytes_max: u64) -> Result<(), &'static str> {
 
 fn check(seed: u64) -> Result<(), &'static str> {
     check_history(seed, 4)?;
-    crate::restricted::check(seed)?;
+    crate::prefix::restricted::check(seed)?;
     check_plans(seed)
 }
 

@@ -1,0 +1,3 @@
+//! Brings keys into a running cluster: from configuration files, exports, backups and old revisions.
+
+pub mod prefix;
