@@ -101,7 +101,7 @@ pub use http::content_encoding::encode_page;
 pub use json::requests as json_requests;
 #[cfg(feature = "console")]
 #[doc(hidden)]
-pub use key_file::enable_import_previews;
+pub use import::key_file::enable_import_previews;
 #[doc(hidden)]
 pub use monitor::lone_member_warning;
 pub use options::{

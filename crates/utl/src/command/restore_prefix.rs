@@ -156,7 +156,7 @@ fn restore(
         let (label, _) = describe(action);
         match printer.format {
             Format::Simple => printed = printer.say(format!("{label} {}", go::quote(key))),
-            _ => keys.push(json!({"key": key_file::exported_text(key), "action": label})),
+            _ => keys.push(json!({"key": import::key_file::exported_text(key), "action": label})),
         }
     };
     let copied = copy(policy, &mut revisions, &mut report).map_err(|error| {

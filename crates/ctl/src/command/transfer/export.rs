@@ -15,7 +15,7 @@ use crate::print::{Format, Summary};
 use crate::progress::Counter;
 use bytes::Bytes;
 use clap::{Args, ValueHint};
-use key_file::{Syntax, Writer};
+use import::key_file::{Syntax, Writer};
 use model::KeyRange;
 use import::prefix::Pages;
 use serde::Serialize;

@@ -3,7 +3,7 @@
 use crate::exit::{Failure, Result};
 use crate::go;
 use crate::progress::Counter;
-use key_file::{Contents, Format, Merger, Nesting, Options};
+use import::key_file::{Contents, Format, Merger, Nesting, Options};
 use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -99,7 +99,7 @@ fn read_file(path: &Path, options: &Options, counter: &mut Counter) -> Result<io
         name: path.to_owned(),
         ..options.clone()
     };
-    Ok(key_file::read(&mut input, &options, &mut || counter.add()))
+    Ok(import::key_file::read(&mut input, &options, &mut || counter.add()))
 }
 
 fn name(path: &Path) -> String {

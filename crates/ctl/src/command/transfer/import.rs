@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
 use clap::Args;
-use key_file::{Format, Nesting, Options, ReviewError};
+use import::key_file::{Format, Nesting, Options, ReviewError};
 use import::prefix::Plan;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;

@@ -15,7 +15,7 @@ pub(super) fn add(report: &mut Value, plan: &Plan, revision: i64) -> Result {
             (_, 0) => "create",
             _ => "change",
         };
-        keys.push(json!({"key": key_file::exported_text(&kv.key), "action": action}));
+        keys.push(json!({"key": import::key_file::exported_text(&kv.key), "action": action}));
     }
     report["revision"] = revision.into();
     report["keys"] = keys.into();

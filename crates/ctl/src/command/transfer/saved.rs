@@ -3,7 +3,7 @@
 
 use crate::progress::Counter;
 use crate::shell;
-use key_file::{Syntax, Writer};
+use import::key_file::{Syntax, Writer};
 use import::prefix::{Kv, Plan};
 use std::io;
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
 //! The files of `quoratectl import` and of the console's import, with one target for each format.
 
-use key_file::{Nesting, Options, Syntax, Writer};
+use import::key_file::{Nesting, Options, Syntax, Writer};
 
 /// Half of what a thread gets by default. An input of 16 KiB must be able to show recursion without a limit.
 const STACK_BYTES: usize = 1 << 20;
@@ -70,7 +70,7 @@ fn read_in_all_ways(name: &str, data: &[u8]) -> bool {
 }
 
 fn read(mut data: &[u8], options: &Options) -> Option<Keys> {
-    let contents = key_file::read(&mut data, options, &mut || {})
+    let contents = import::key_file::read(&mut data, options, &mut || {})
         .inspect_err(|error| assert!(error.to_string().len() <= ERROR_BYTES_MAX, "{error}"))
         .ok()?;
     let keys = contents

@@ -137,11 +137,11 @@ const FORMATS: &[(&str, &str)] = &[
     ("CommonName of client", "gateway/src/http/access.rs"),
     ("request body too large", "gateway/src/json/request.rs"),
     ("object larger than", "gateway/src/json/split.rs"),
-    ("too large for the", "key-file/src/isolation/parent.rs"),
-    ("too large for the", "key-file/src/preview.rs"),
+    ("too large for the", "import/src/key_file/isolation/parent.rs"),
+    ("too large for the", "import/src/key_file/preview.rs"),
     // The console offers a control for each flag that the preview of an import suggests.
-    ("add --exact-prefix", "key-file/src/contents.rs"),
-    ("add --exact-prefix", "key-file/src/joints.rs"),
+    ("add --exact-prefix", "import/src/key_file/contents.rs"),
+    ("add --exact-prefix", "import/src/key_file/joints.rs"),
     ("add --exact-prefix", "import/src/prefix/neighbours.rs"),
     ("with --document", "document/src/options.rs"),
     // It flattens a file whose refusal names this flag.

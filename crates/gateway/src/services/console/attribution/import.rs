@@ -6,7 +6,7 @@ use crate::services::console::call::Call;
 use crate::shared::Shared;
 use crate::status::rejected;
 use node::attribution::pb;
-use key_file::{ParserLimits, PreviewError, Upload};
+use import::key_file::{ParserLimits, PreviewError, Upload};
 use std::sync::Arc;
 use tonic::{Code, Status};
 
@@ -15,7 +15,7 @@ pub(super) async fn preview(
     call: &Call,
     request: pb::PreviewImportRequest,
 ) -> Result<pb::PreviewImportResponse, Status> {
-    let bytes = key_file::parser_bytes(&request, shared.memory.limit());
+    let bytes = import::key_file::parser_bytes(&request, shared.memory.limit());
     let preview = move |local: &mut Local<'_>| {
         run(local, &request).map_err(|error| match (local.is_stopped)() {
             true => PreviewError::Stopped,

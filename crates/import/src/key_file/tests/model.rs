@@ -2,7 +2,7 @@
 //! of that. The same tree, written as JSON and as TOML, must give the same keys.
 
 use super::{flattening, import_with};
-use crate::FileBug;
+use crate::key_file::FileBug;
 use serde_json::Value;
 use support::SplitMix64;
 

@@ -2,8 +2,8 @@
 
 use super::pipe::Pipe;
 use super::{CPU_SECONDS, FLAG, GREETING, program};
-use crate::preview::{PreviewError, Reserve, WORKING_BYTES};
-use crate::upload::{Collector, FILE_BYTES_MAX, Upload};
+use crate::key_file::preview::{PreviewError, Reserve, WORKING_BYTES};
+use crate::key_file::upload::{Collector, FILE_BYTES_MAX, Upload};
 use model::pb::quorate::attribution::v1::PreviewImportRequest;
 use prost::Message;
 use std::io::{self, ErrorKind, Read, Write};

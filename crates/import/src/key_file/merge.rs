@@ -1,11 +1,11 @@
 //! Makes one set of keys of several files.
 
-use crate::ImportBug;
-use crate::contents::Contents;
-use crate::options::Options;
-use crate::read::Empty;
+use crate::key_file::ImportBug;
+use crate::key_file::contents::Contents;
+use crate::key_file::options::Options;
+use crate::key_file::read::Empty;
 use bytes::Bytes;
-use import::prefix::{Kv, Sorter, quote};
+use crate::prefix::{Kv, Sorter, quote};
 use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use std::io::{Error, Result};

@@ -3,16 +3,16 @@
 //! The result is a sequence of frames, each after its length: an error, the prefix, the notes, one frame for each key, and an
 //! empty one. Its reader trusts none of them.
 
-use crate::buffer::Buffer;
-use crate::contents::Contents;
-use crate::options::{Nesting, Options};
-use crate::preview::{PreviewError, Reserve, TOO_LARGE, WORKING_BYTES};
-use crate::read::read;
+use crate::key_file::buffer::Buffer;
+use crate::key_file::contents::Contents;
+use crate::key_file::options::{Nesting, Options};
+use crate::key_file::preview::{PreviewError, Reserve, TOO_LARGE, WORKING_BYTES};
+use crate::key_file::read::read;
 use bytes::{Buf, Bytes};
 use flate2::read::GzDecoder;
 use model::KeyRange;
 use model::pb::quorate::attribution::v1::{ImportChange, PreviewImportRequest};
-use import::prefix::{Kv, TempFiles};
+use crate::prefix::{Kv, TempFiles};
 use std::io::{self, Error, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 

@@ -1,9 +1,9 @@
 //! The top level of a JSON file: an export, a response, a list of keys, or plain entries.
 
-use crate::contents::{Builder, KVS};
-use crate::list::{self, List, NO_ENTRY};
-use crate::options::Nesting;
-use crate::syntax::{END, KEYS, PREFIX, decode};
+use crate::key_file::contents::{Builder, KVS};
+use crate::key_file::list::{self, List, NO_ENTRY};
+use crate::key_file::options::Nesting;
+use crate::key_file::syntax::{END, KEYS, PREFIX, decode};
 use document::json::{Reader, Record};
 use document::{Leaf, Path, Sink};
 use std::io::{Error, Result};

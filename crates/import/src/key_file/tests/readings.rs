@@ -1,7 +1,7 @@
 //! A file has one reading, and a line that could have two is an error.
 
 use super::{Keys, export, flattening, import_with, keys};
-use crate::{Contents, Format, Nesting, Options, Syntax, read};
+use crate::key_file::{Contents, Format, Nesting, Options, Syntax, read};
 
 fn contents(text: &str, options: &Options) -> Contents {
     read(&mut text.as_bytes(), options, &mut || {}).unwrap_or_else(|error| panic!("{text}: {error}"))

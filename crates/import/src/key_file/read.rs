@@ -1,9 +1,9 @@
 //! Reads a file as keys.
 
-use crate::buffer::Buffer;
-use crate::contents::{Builder, Contents};
-use crate::options::{Nesting, Options};
-use crate::{format, json};
+use crate::key_file::buffer::Buffer;
+use crate::key_file::contents::{Builder, Contents};
+use crate::key_file::options::{Nesting, Options};
+use crate::key_file::{format, json};
 use document::{Format, check_conflicts, explain, first_line, start};
 use std::io::{self, BufRead, BufReader, BufWriter, Error, Read, Result, Seek, SeekFrom};
 

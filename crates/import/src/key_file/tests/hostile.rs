@@ -1,7 +1,7 @@
 //! Small files that could take a great deal of stack, memory or time.
 
 use super::{flattening, import_with, keys};
-use crate::{Nesting, Options};
+use crate::key_file::{Nesting, Options};
 
 /// Checks the error for a file, both if it is flattened and if it is stored as one key.
 fn assert_refused(name: &str, text: &str, expected: &str) {

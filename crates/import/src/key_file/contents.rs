@@ -1,15 +1,15 @@
 //! Collects the entries of a file, and rejects a file that is incomplete or invalid.
 
-use crate::joints::Slip;
-use crate::options::{Nesting, Options};
-use crate::syntax::{END, KEYS, PREFIX};
-use crate::{joints, yaml};
+use crate::key_file::joints::Slip;
+use crate::key_file::options::{Nesting, Options};
+use crate::key_file::syntax::{END, KEYS, PREFIX};
+use crate::key_file::{joints, yaml};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use document::yaml::{Event, Source};
 use document::{Concern, Format, Leaf, Path, Sink, State};
 use model::KeyRange;
-use import::prefix::{Kv, Sorted, Sorter, new_kv, quote};
+use crate::prefix::{Kv, Sorted, Sorter, new_kv, quote};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashSet};
 use std::hash::BuildHasher;

@@ -3,9 +3,9 @@
 //! It does this to itself. The member could only do it between `fork` and `exec`, and a fork copies all its page tables.
 
 use super::{CPU_SECONDS, seccomp};
-use crate::read::TEMP_FILES_MAX;
-use crate::upload::RESULT_BYTES_MAX;
-use import::prefix::TempFiles;
+use crate::key_file::read::TEMP_FILES_MAX;
+use crate::key_file::upload::RESULT_BYTES_MAX;
+use crate::prefix::TempFiles;
 use rustix::process::{
     DumpableBehavior, Resource, Rlimit, Signal, getrlimit, set_dumpable_behavior,
     set_parent_process_death_signal, setrlimit,

@@ -1,6 +1,6 @@
 //! Notices a prefix that does not fit the names of a file.
 
-use import::prefix::quote;
+use crate::prefix::quote;
 
 fn ends_in_word(prefix: &[u8]) -> bool {
     prefix

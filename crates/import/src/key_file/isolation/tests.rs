@@ -2,10 +2,10 @@
 
 use super::parent::{ParserLimits, parse_with};
 use super::{GREETING, program};
-use crate::{PreviewError, Upload, upload};
+use crate::key_file::{PreviewError, Upload, upload};
 use flate2::{Compression, write::GzEncoder};
 use model::pb::quorate::attribution::v1::PreviewImportRequest;
-use import::prefix::{TempFiles, new_kv};
+use crate::prefix::{TempFiles, new_kv};
 use std::cell::RefCell;
 use std::io::Write;
 use std::path::{Path, PathBuf};

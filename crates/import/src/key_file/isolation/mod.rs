@@ -1,7 +1,7 @@
 //! Parses a user's file in a child process, so that no file can crash a member, use up its memory or keep it busy.
 //!
 //! The child is a new run of the member's own program. It confines itself, greets its parent, reads the request from standard
-//! input, and writes the result of [`crate::upload`] to standard output.
+//! input, and writes the result of [`crate::key_file::upload`] to standard output.
 //!
 //! A thread wouldn't do, because a parser can't be paused, and a guard in front of it only approximates its grammar. The
 //! member runs `/proc/self/exe`, which still works after an upgrade has replaced the binary. Before the child receives the

@@ -1,7 +1,7 @@
 //! The parser's process.
 
 use super::{FLAG, GREETING, confinement, program};
-use crate::upload;
+use crate::key_file::upload;
 use bytes::Bytes;
 use model::pb::quorate::attribution::v1::PreviewImportRequest;
 use prost::Message;

@@ -1,5 +1,5 @@
 use super::{flattening, import, import_with, keys};
-use crate::{Format, Nesting, Options, read};
+use crate::key_file::{Format, Nesting, Options, read};
 use support::SplitMix64;
 
 type Sample = (

@@ -1,9 +1,9 @@
 //! The console's import: the steps of `quoratectl import --dry-run`, with a result that fits in memory.
 
-use crate::upload::Upload;
+use crate::key_file::upload::Upload;
 use bytes::Bytes;
 use model::pb::quorate::attribution::v1::{ImportChange, PreviewImportResponse};
-use import::prefix::{Cluster, Difference, Plan, RunError, Scope};
+use crate::prefix::{Cluster, Difference, Plan, RunError, Scope};
 use std::io;
 use std::path::Path;
 use thiserror::Error;
@@ -65,7 +65,7 @@ impl Upload {
         temp_dir: &Path,
     ) -> Result<PreviewImportResponse, PreviewError> {
         let scope = Scope {
-            revision: import::prefix::revision(cluster, &self.range).map_err(RunError::from)?,
+            revision: crate::prefix::revision(cluster, &self.range).map_err(RunError::from)?,
             range: self.range.clone(),
             prune: false,
             writes_max,

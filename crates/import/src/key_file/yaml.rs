@@ -1,7 +1,7 @@
 //! The fields of an export in YAML.
 
-use crate::contents::Builder;
-use crate::syntax::{END, KEYS, PREFIX, decode};
+use crate::key_file::contents::Builder;
+use crate::key_file::syntax::{END, KEYS, PREFIX, decode};
 use document::syntax_error;
 use document::yaml::{Event, Kind, Source, item, plain};
 use std::io::Result;

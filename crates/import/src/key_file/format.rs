@@ -1,6 +1,6 @@
 //! Chooses the one format in which a file is read.
 
-use crate::syntax::{END, KEYS, PREFIX};
+use crate::key_file::syntax::{END, KEYS, PREFIX};
 use document::{Format, beginnings, start};
 use std::io::{BufRead, Result, Seek};
 use std::path::Path;

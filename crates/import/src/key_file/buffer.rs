@@ -1,6 +1,6 @@
-//! Bytes that move to a temporary file when they grow. The crate tempfile has this too, but only for a directory.
+//! Bytes that move to a temporary file when they grow. The module tempfile has this too, but only for a directory.
 
-use import::prefix::TempFiles;
+use crate::prefix::TempFiles;
 use std::fs::File;
 use std::io::{Cursor, Read, Result, Seek, SeekFrom, Write};
 

@@ -1,12 +1,12 @@
 //! A model of an import's checks: random files are reviewed, other clients write and compact, and then the import runs.
 //! What it may do follows from the log of those writes, not from a second comparison.
 
-use crate::{Contents, ImportBug, Merger, Options, read};
+use crate::key_file::{Contents, ImportBug, Merger, Options, read};
 use bytes::Bytes;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest};
 use model::pb::quorate::attribution::v1::DescribeChangeResponse;
 use model::{KeyRange, Rejection};
-use import::prefix::{CallError, Cluster, Difference, EventVisitor, History, Kv, Plan, Revisions, Scope};
+use crate::prefix::{CallError, Cluster, Difference, EventVisitor, History, Kv, Plan, Revisions, Scope};
 use std::collections::{BTreeMap, BTreeSet};
 use support::SplitMix64;
 

@@ -1,11 +1,11 @@
 //! The checks of an import that need the cluster's keys. They run before its first write.
 
-use crate::ImportBug;
-use crate::contents::Contents;
+use crate::key_file::ImportBug;
+use crate::key_file::contents::Contents;
 use bytes::Bytes;
 use model::pb::etcdserverpb::RangeRequest;
 use model::{KeyRange, Rejection};
-use import::prefix::{CallError, History, Kv, Plan, Revisions, RunError, Scope, quote};
+use crate::prefix::{CallError, History, Kv, Plan, Revisions, RunError, Scope, quote};
 use support::seeded_bugs::seeded_bug;
 use std::io;
 use thiserror::Error;
@@ -155,7 +155,7 @@ fn passing_key(
             Ok(None) => {}
             Ok(found) => return Ok(found),
             Err(CallError::Rejected(Rejection::Compacted)) => return Err(ReviewError::Compacted(reviewed)),
-            Err(source) => return Err(RunError::from(import::prefix::call_error(first, source)).into()),
+            Err(source) => return Err(RunError::from(crate::prefix::call_error(first, source)).into()),
         }
     }
 }
@@ -169,7 +169,7 @@ fn written_key(
     let range = match keys {
         [] => return Ok(None),
         [key] => KeyRange::Single(key.clone()),
-        [first, .., last] => crate::contents::span(first.clone(), last),
+        [first, .., last] => crate::key_file::contents::span(first.clone(), last),
     };
     let probe = cluster.range(RangeRequest {
         key: range.start().clone(),
