@@ -20,6 +20,8 @@ mod matching;
 mod problems;
 mod queries;
 mod ranges;
+#[cfg(feature = "ui")]
+pub mod ui;
 
 pub use cursor::{Cursor, InvalidCursor};
 pub use error::QueryError;

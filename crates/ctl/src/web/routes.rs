@@ -49,7 +49,7 @@ impl Server {
         guard: Guard,
         user: Option<&str>,
     ) -> Result<Server> {
-        let index = console_ui::index_with_login(&BASE64_STANDARD.encode(user.unwrap_or_default()));
+        let index = console::ui::index_with_login(&BASE64_STANDARD.encode(user.unwrap_or_default()));
         Ok(Server {
             client,
             plain,
@@ -65,7 +65,7 @@ impl Server {
         let path = request.uri().path().to_owned();
         let mut response = match self.guard.admit(&path, request.headers()) {
             Some(Admitted::Owner(path)) => self.route(path, request).await,
-            Some(Admitted::File("")) => whole(StatusCode::OK, HTML, console_ui::index_with_login("")),
+            Some(Admitted::File("")) => whole(StatusCode::OK, HTML, console::ui::index_with_login("")),
             Some(Admitted::File(name)) => file(name),
             None => {
                 let reason = "Open the whole address that 'quoratectl console' printed.\n";
@@ -73,7 +73,7 @@ impl Server {
             }
         };
         let fixed = [("cache-control", "no-store")].iter();
-        for (name, value) in fixed.chain(console_ui::SECURITY_HEADERS) {
+        for (name, value) in fixed.chain(console::ui::SECURITY_HEADERS) {
             response
                 .headers_mut()
                 .insert(*name, HeaderValue::from_static(value));
@@ -154,7 +154,7 @@ fn file(name: &str) -> Response<Body> {
         response.headers_mut().insert("location", location);
         return response;
     }
-    match console_ui::find(name) {
+    match console::ui::find(name) {
         Some(page) => whole(StatusCode::OK, page.content_type, page.content.into_owned()),
         None => not_found(),
     }

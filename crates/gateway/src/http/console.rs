@@ -75,10 +75,10 @@ fn page(_path: &str, _headers: &HeaderMap) -> Response<ResponseBody> {
 #[cfg(feature = "console")]
 fn page(path: &str, headers: &HeaderMap) -> Response<ResponseBody> {
     use super::message::{body, not_found};
-    let Some(page) = console_ui::find(path) else {
+    let Some(page) = console::ui::find(path) else {
         return not_found();
     };
-    let tag = HeaderValue::try_from(format!("\"{}\"", console_ui::version())).ok();
+    let tag = HeaderValue::try_from(format!("\"{}\"", console::ui::version())).ok();
     let is_known = tag.is_some() && headers.get(header::IF_NONE_MATCH) == tag.as_ref();
     let mut response = match is_known {
         true => text(StatusCode::NOT_MODIFIED, ""),
@@ -91,7 +91,7 @@ fn page(path: &str, headers: &HeaderMap) -> Response<ResponseBody> {
     let headers = response.headers_mut();
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(caching));
     headers.extend(tag.map(|tag| (header::ETAG, tag)));
-    for (name, value) in console_ui::SECURITY_HEADERS {
+    for (name, value) in console::ui::SECURITY_HEADERS {
         headers.insert(*name, HeaderValue::from_static(value));
     }
     response
@@ -132,7 +132,7 @@ mod tests {
     fn browsers_ask_for_the_first_page_and_keep_the_rest() {
         let first = get("/console/");
         assert_eq!(first.headers()[header::CACHE_CONTROL], "no-cache");
-        let module = get(&format!("/console/{}/main.js", console_ui::version()));
+        let module = get(&format!("/console/{}/main.js", console::ui::version()));
         assert!(
             module.headers()[header::CACHE_CONTROL]
                 .to_str()

@@ -200,7 +200,7 @@ fn pages_and_scripts_read_only_listed_formats() {
         let is_shell = ["config/helm", "config/image", "config/package"]
             .iter()
             .any(|dir| file.starts_with(dir));
-        if is_shell || file.starts_with("crates/console-ui/web") {
+        if is_shell || file.starts_with("crates/console/web") {
             let text = crate::read(&file).unwrap_or_default();
             let phrases = text.lines().flat_map(|line| patterns(line, is_shell));
             let is_listed = |phrase: &&str| {

@@ -19,6 +19,9 @@ const FOLDERS: [&str; 7] = [
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
+    if cfg!(not(feature = "ui")) {
+        return Ok(());
+    }
     println!("cargo:rerun-if-changed={DOCS}");
     let mut names = vec!["SUMMARY.md".to_owned()];
     for directory in FOLDERS {

@@ -4,6 +4,8 @@
 //! `web/` contains plain ES modules, which browsers load without a build step. `main.js` is the entry point, and `dom.js`
 //! the rendering. All requests go through `api.js`. The pages use no other libraries.
 
+#![forbid(unsafe_code)]
+
 mod manual;
 
 use sha2::{Digest, Sha256};
@@ -114,7 +116,7 @@ files! {
 }
 
 /// The first page, in which the paths of all files are inserted.
-const INDEX: &str = include_str!("../web/index.html");
+const INDEX: &str = include_str!("../../web/index.html");
 
 /// Hash of all files. It is a part of their paths. The modules import each other by relative paths, so a page never mixes
 /// files of different versions.

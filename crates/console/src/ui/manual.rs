@@ -1,6 +1,6 @@
 //! The manual as web pages. They keep the names of their sources, so the links between them need no change.
 
-use crate::{Page, version};
+use crate::ui::{Page, version};
 use std::borrow::Cow;
 
 /// The path, the title and the body of each page.
@@ -39,7 +39,7 @@ mod tests {
     /// Returns whether the page of a link is served, and has the link's section.
     fn leads_somewhere(link: &str) -> bool {
         let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
-        crate::find(&format!("docs/{file}")).is_some_and(|page| {
+        crate::ui::find(&format!("docs/{file}")).is_some_and(|page| {
             anchor.is_empty() || String::from_utf8_lossy(&page.content).contains(&format!("id=\"{anchor}\""))
         })
     }
