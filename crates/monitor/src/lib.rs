@@ -10,7 +10,7 @@
 //! other members, every 10 s ─────┘                 └─▶ `member/events`, `member/authors`
 //! ```
 //!
-//! This crate has the clocks and the I/O. The crate `timeline` keeps the past in bounded memory, and `console` turns the
+//! This crate has the clocks and the I/O. The module `monitor::recent` keeps the past in bounded memory, and `console` turns the
 //! reports of all members into problems and advice.
 //!
 //! # Events
@@ -32,6 +32,7 @@ mod recording;
 mod services;
 mod status;
 mod system;
+pub mod recent;
 
 pub use {
     client_certificates::{CertificateUse, ClientCertificates},
@@ -40,5 +41,5 @@ pub use {
     monitor::{Frontend, Monitor, Options, Peers},
     recording::{Recording, save_last_events},
     system::{disk, time_ms},
-    timeline::Audience,
+    crate::recent::Audience,
 };

@@ -16,7 +16,7 @@ use telemetry::rejections::Rejections;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use timeline::Event;
+use crate::recent::Event;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 /// The part of a member that serves clients.

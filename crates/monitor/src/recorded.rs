@@ -5,7 +5,7 @@ use crate::monitor::Monitor;
 use crate::system::time_ms;
 use node::attribution::pb::RejectedClient;
 use console::pb::{Change, ClientLoad, RevisionTime};
-use timeline::{Changes, Event, Events, MemberSeries, RecentEvents, RevisionTimes, Series};
+use crate::recent::{Changes, Event, Events, MemberSeries, RecentEvents, RevisionTimes, Series};
 
 #[derive(Default)]
 pub(crate) struct Recorded {

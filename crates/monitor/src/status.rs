@@ -12,7 +12,7 @@ use model::pb::etcdserverpb::Member;
 use model::{KeyRange, MemberId};
 use mvcc::Read;
 use std::time::Duration;
-use timeline::{Audience, Event};
+use crate::recent::{Audience, Event};
 
 /// Time limit for the status of another member.
 pub(crate) const FETCH_TIMEOUT: Duration = Duration::from_secs(1);

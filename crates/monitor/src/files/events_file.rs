@@ -4,7 +4,7 @@ use super::side_file;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use support::member_dir;
-use timeline::Events;
+use crate::recent::Events;
 
 /// The file in a data directory.
 pub(crate) struct EventsFile {

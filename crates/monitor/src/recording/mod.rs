@@ -15,7 +15,7 @@ use saved_authors::SavedAuthors;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use timeline::{ClusterState, Event};
+use crate::recent::{ClusterState, Event};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 

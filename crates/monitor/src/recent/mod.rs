@@ -1,7 +1,7 @@
 //! The recent past of a cluster, as one member has observed it: an hour of load, the latest events, and the times of
 //! revisions.
 //!
-//! Everything is in memory and has a fixed limit. The crate reads no clock and does no I/O: the member passes in what it
+//! Everything is in memory and has a fixed limit. The module reads no clock and does no I/O: the member passes in what it
 //! observes, with the time in milliseconds since 1970, and writes the file of events.
 //!
 //! An event has a type, which decides who may see it and what it explains. Its description is only for people.
@@ -14,7 +14,7 @@ mod event;
 mod events;
 mod file;
 mod members;
-mod recent;
+mod shared_events;
 mod rejections;
 mod repeats;
 mod revisions;
@@ -24,6 +24,6 @@ pub use changes::{Changes, ClusterState};
 pub use event::{Audience, Event};
 pub use events::Events;
 pub use members::MemberSeries;
-pub use recent::RecentEvents;
+pub use shared_events::RecentEvents;
 pub use revisions::RevisionTimes;
 pub use series::Series;

@@ -1,7 +1,7 @@
 //! Events about members that stop responding or come back, as far as the observing member can tell.
 
-use crate::event::event;
-use crate::events::Events;
+use crate::recent::event::event;
+use crate::recent::events::Events;
 use model::pb::quorate::console::v1::MemberOverview;
 use model::pb::quorate::console::v1::cluster_event::Kind;
 use std::collections::BTreeMap;

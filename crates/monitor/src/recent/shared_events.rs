@@ -1,7 +1,7 @@
 //! The events that a member keeps for the others.
 
-use crate::event::{Audience, Event, EventList};
-use crate::{rejections, repeats};
+use crate::recent::event::{Audience, Event, EventList};
+use crate::recent::{rejections, repeats};
 use model::pb::quorate::attribution::v1::RejectedClient;
 use model::pb::quorate::console::v1::ClusterEvent;
 use model::pb::quorate::console::v1::cluster_event::Kind;

@@ -1,7 +1,7 @@
 //! Events about elections, with their reasons.
 
-use crate::event::event;
-use crate::events::Events;
+use crate::recent::event::event;
+use crate::recent::events::Events;
 use model::pb::quorate::console::v1::cluster_event::Kind::Election;
 use model::pb::quorate::console::v1::{Leadership, MemberOverview};
 

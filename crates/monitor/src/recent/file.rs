@@ -3,9 +3,9 @@
 //!
 //! The header is `QRTEVNT1`. An event about a rejected client has its description in field 101, a `RejectedClient` message.
 
-use crate::event::{Event, Topic};
-use crate::events::Events;
-use crate::rejections::{self, Party};
+use crate::recent::event::{Event, Topic};
+use crate::recent::events::Events;
+use crate::recent::rejections::{self, Party};
 use model::pb::quorate::attribution::v1::RejectedClient;
 use model::pb::quorate::console::v1::ClusterEvent;
 use prost::Message;
@@ -100,7 +100,7 @@ fn first_event(bytes: &[u8]) -> Option<(Event, &[u8])> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event::event;
+    use crate::recent::event::event;
     use model::pb::quorate::console::v1::cluster_event::Kind;
 
     fn read(file: &[u8]) -> (Vec<ClusterEvent>, bool) {
@@ -144,7 +144,7 @@ mod tests {
         let mut events = Events::default();
         events.add_file(&written.to_file());
         assert_eq!(events.all(), written.all());
-        assert_eq!(events.visible_to(crate::Audience::User), written.all()[1..]);
+        assert_eq!(events.visible_to(crate::recent::Audience::User), written.all()[1..]);
     }
 
     /// Fault: a full list is longer than what a member reads, or an event changes at each restart.

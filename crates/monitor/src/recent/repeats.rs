@@ -1,6 +1,6 @@
 //! Chooses the event that leaves a full list, so that an event that repeats only pushes out its own repetitions.
 
-use crate::event::EventList;
+use crate::recent::event::EventList;
 use model::pb::quorate::console::v1::ClusterEvent;
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -56,8 +56,8 @@ fn trim_largest_group<G: Eq + Hash>(events: &mut EventList, max: usize, group: f
 
 #[cfg(test)]
 mod tests {
-    use crate::event::{Event, event};
-    use crate::{Events, RecentEvents};
+    use crate::recent::event::{Event, event};
+    use crate::recent::{Events, RecentEvents};
     use model::MemberEvent;
     use model::pb::quorate::console::v1::cluster_event::Kind;
 

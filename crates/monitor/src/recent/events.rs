@@ -1,7 +1,7 @@
 //! The latest events of a cluster, in order of time.
 
-use crate::event::{Audience, Event, EventList, Topic};
-use crate::{rejections, repeats};
+use crate::recent::event::{Audience, Event, EventList, Topic};
+use crate::recent::{rejections, repeats};
 use model::pb::etcdserverpb::Member;
 use model::pb::quorate::console::v1::ClusterEvent;
 
@@ -87,7 +87,7 @@ impl Events {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event::event;
+    use crate::recent::event::event;
     use model::pb::quorate::console::v1::cluster_event::Kind;
 
     #[test]

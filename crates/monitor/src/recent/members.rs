@@ -1,6 +1,6 @@
 //! Load and latencies of each member over the last hour.
 
-use crate::series::{KEPT_MS, SAMPLES_MAX, load_of, quantile};
+use crate::recent::series::{KEPT_MS, SAMPLES_MAX, load_of, quantile};
 use model::pb::quorate::console::v1::{Latencies, MemberOverview, MemberSample, MemberStatus, RoundTrip};
 use std::collections::{BTreeMap, VecDeque};
 

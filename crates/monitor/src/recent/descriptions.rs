@@ -1,6 +1,6 @@
 //! Describes the events of a member.
 
-use crate::event::{Event, event};
+use crate::recent::event::{Event, event};
 use model::MemberEvent;
 use model::pb::quorate::console::v1::cluster_event::Kind::{
     self, Backup, Compaction, Disk, Election, Membership, Repair, Snapshot,

@@ -1,9 +1,9 @@
 //! Events that follow from changes in the state of the cluster.
 
-use crate::availability::Availability;
-use crate::elections::{Led, NewLeader};
-use crate::event::{Event, event};
-use crate::events::Events;
+use crate::recent::availability::Availability;
+use crate::recent::elections::{Led, NewLeader};
+use crate::recent::event::{Event, event};
+use crate::recent::events::Events;
 use model::pb::etcdserverpb::{AlarmMember, Member};
 use model::pb::quorate::console::v1::cluster_event::Kind::{self, Alarm, Compaction, Election, Membership};
 use model::pb::quorate::console::v1::{ClusterEvent, MemberOverview};

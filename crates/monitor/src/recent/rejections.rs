@@ -1,6 +1,6 @@
 //! Events about rejected clients. Only administrators may see them, and anyone can cause them.
 
-use crate::event::{Event, EventList, Topic, event};
+use crate::recent::event::{Event, EventList, Topic, event};
 use support::fair_table::{Sender, crowding};
 use model::pb::quorate::attribution::v1::RejectedClient;
 use model::pb::quorate::console::v1::ClusterEvent;
@@ -84,7 +84,7 @@ pub(crate) fn trim(events: &mut EventList, max: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Audience, Events, RecentEvents};
+    use crate::recent::{Audience, Events, RecentEvents};
     use model::MemberEvent;
 
     /// Its description says nothing about its type.

@@ -1,7 +1,7 @@
 //! An event with the facts that decisions need, and a list of such events.
 
-use crate::rejections::Party;
-use crate::repeats::Pattern;
+use crate::recent::rejections::Party;
+use crate::recent::repeats::Pattern;
 use model::pb::quorate::console::v1::ClusterEvent;
 use model::pb::quorate::console::v1::cluster_event::Kind;
 
