@@ -13,11 +13,11 @@ pub enum Error {
     Metrics(#[from] prometheus::Error),
 }
 
-impl From<audit::Error> for Error {
-    fn from(error: audit::Error) -> Error {
+impl From<crate::audit::Error> for Error {
+    fn from(error: crate::audit::Error) -> Error {
         match error {
-            audit::Error::Thread(error) => Error::Thread(error),
-            audit::Error::Metrics(error) => Error::Metrics(error),
+            crate::audit::Error::Thread(error) => Error::Thread(error),
+            crate::audit::Error::Metrics(error) => Error::Metrics(error),
         }
     }
 }

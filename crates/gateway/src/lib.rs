@@ -91,9 +91,9 @@ mod shared;
 mod socket;
 mod status;
 mod transport;
+pub mod audit;
 
 pub use admission::client_limits;
-pub use audit;
 pub use console::Descriptors;
 pub use console::pb::MemberStatus;
 pub use error::Error;

@@ -101,7 +101,7 @@ pub struct Resources {
     /// Creates backups. If `None`, `Maintenance/Snapshot` is unimplemented.
     pub snapshot_writer: Option<SnapshotWriter>,
     /// `audit`: records requests. `None` records nothing.
-    pub audit: Option<audit::Options>,
+    pub audit: Option<crate::audit::Options>,
     /// The names of the other members in `--initial-cluster`.
     pub listed_members: Vec<String>,
     /// Returns the bytes that the process uses. Clients get less memory while these are close to `memory_limit`.

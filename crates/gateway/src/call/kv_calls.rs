@@ -31,7 +31,7 @@ use crate::transport::http2::request::unary_method;
 use admission::memory::CallCharge;
 use api::methods::Rpc;
 use state_machine::validate;
-use audit::{AuditedCall, KvRequest};
+use crate::audit::{AuditedCall, KvRequest};
 use http2::{Head, Known, StreamId, UnaryRequest};
 use model::pb::etcdserverpb as pb;
 use model::{Request, RequestKind};

@@ -45,7 +45,7 @@ fn txn_bytes((items, lists): (u32, u32)) -> usize {
 
 fn fields(method: Rpc, message: &[u8]) -> usize {
     let mut count = 0;
-    if let Some(descriptor) = audit::request_descriptor(method) {
+    if let Some(descriptor) = crate::audit::request_descriptor(method) {
         count_fields(&descriptor, message, &mut count);
     }
     count

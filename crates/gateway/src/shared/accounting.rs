@@ -8,7 +8,7 @@ use admission::client_identity::ClientIdentity;
 use admission::client_limits::{ClientLimiter, LimitedClient, OpenWatches};
 use api::methods::{Quota, Rpc};
 use api::outcome::Outcome;
-use audit::{AuditLog, AuditedCall};
+use crate::audit::{AuditLog, AuditedCall};
 use model::pb::etcdserverpb as pb;
 use prometheus::Registry;
 use std::sync::Arc;

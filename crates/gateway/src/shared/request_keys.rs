@@ -7,7 +7,7 @@ use prost_reflect::DynamicMessage;
 
 /// Returns the keys of a request, by the names of its fields.
 pub(crate) fn of(method: Rpc, message: &[u8]) -> Option<KeyRange> {
-    let message = DynamicMessage::decode(audit::request_descriptor(method)?, message).ok()?;
+    let message = DynamicMessage::decode(crate::audit::request_descriptor(method)?, message).ok()?;
     let field = |name: &str| message.get_field_by_name(name);
     let bytes = |name: &str| -> Option<Bytes> { field(name)?.as_bytes().cloned() };
     match method.rules().keys {

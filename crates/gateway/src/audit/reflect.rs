@@ -152,7 +152,7 @@ fn encode_item(out: &mut Vec<u8>, value: &Value, with_values: bool) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::request_descriptor;
+    use crate::audit::request_descriptor;
     use api::methods::Rpc;
     use model::pb::{authpb, etcdserverpb as pb, v3lockpb};
     use prost::Message;

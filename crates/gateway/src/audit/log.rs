@@ -4,7 +4,7 @@ use super::Options;
 use super::key_span::KeySpan;
 use super::policy::{Keys, Level, Policy};
 use super::writer::{Message, Record, Writer};
-use crate::Error;
+use crate::audit::Error;
 use api::methods::{RequestType, Rpc};
 use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
 use std::sync::Arc;
@@ -160,7 +160,7 @@ impl AuditLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Level, Rule};
+    use crate::audit::{Level, Rule};
     use parking_lot::Mutex;
     use std::io::{self, Write};
 
