@@ -14,6 +14,7 @@ pub mod run;
 mod running;
 mod sockets;
 mod traces;
+pub mod container;
 
 pub use cluster::discover;
 #[doc(hidden)]

@@ -39,7 +39,7 @@ fn run_command(engines: Engines, watch_memory: fn()) -> ExitCode {
     umask(inherited | Mode::from_raw_mode(0o077));
     match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         Some(("check", args)) => return member::check::run(args, engines),
-        Some(("container", args)) => return container::run(args, engines),
+        Some(("container", args)) => return member::container::run(args, engines),
         #[cfg(feature = "proxies")]
         Some(("gateway", args)) => return gateway_command::run(args.iter().cloned()),
         #[cfg(feature = "proxies")]
@@ -69,7 +69,7 @@ fn run_command(engines: Engines, watch_memory: fn()) -> ExitCode {
         warn!(%error, "cannot disable transparent huge pages; memory use may be higher");
     }
     watch_memory();
-    let prepared = container::prepare(&mut config);
+    let prepared = member::container::prepare(&mut config);
     let run = |()| run::run(config, Occupancy::Alone).map_err(|error| format!("{error:#}"));
     match prepared.and_then(run) {
         Ok(()) => ExitCode::SUCCESS,

@@ -9,7 +9,7 @@ use super::rules::reply::Lookup;
 use super::rules::scale_down::{ScaleDown, Step};
 use super::rules::stop::{Metrics, View};
 use super::volume::Volume;
-use crate::variables::required;
+use crate::container::variables::required;
 use futures::future::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

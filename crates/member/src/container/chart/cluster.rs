@@ -2,8 +2,8 @@
 
 use super::network;
 use super::rules::release::{Member, Release};
-use crate::secret;
-use crate::variables::{is_on, optional, required};
+use crate::container::secret;
+use crate::container::variables::{is_on, optional, required};
 use rpc_client::{Client, Options, Tls};
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;

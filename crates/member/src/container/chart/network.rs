@@ -158,7 +158,7 @@ pub(super) async fn probe_peer(host: String) -> PeerProbe {
 /// Reports a state on its port. Dropping the future closes the port and all its connections.
 pub(super) async fn report(host: &str, state: State) -> Infallible {
     let port = state.port();
-    match member::listen::bind_host_port(&format!("0.0.0.0:{port}")) {
+    match crate::listen::bind_host_port(&format!("0.0.0.0:{port}")) {
         Ok(listener) => serve(listener, state.report(host)).await,
         Err(error) => {
             warn!(port, %error, "cannot report the state of this pod; other pods may wait for it");

@@ -5,7 +5,7 @@ use std::process::Command;
 
 /// Converts the store to the configured engine, if it has another one. An interrupted conversion starts over.
 pub(super) fn convert(config: &Config) -> Result<(), String> {
-    let Some((from, to)) = member::pending_conversion(config) else {
+    let Some((from, to)) = crate::pending_conversion(config) else {
         return Ok(());
     };
     tracing::info!(from, to, "the storage engine has changed; converting the store");

@@ -80,7 +80,7 @@ fn possible_members(flags: &[String], engines: Engines) -> Result<String, String
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| error.to_string())?;
-    let names = runtime.block_on(member::possible_members(&config));
+    let names = runtime.block_on(crate::possible_members(&config));
     // A DNS lookup cannot be canceled.
     runtime.shutdown_background();
     Ok(names.map_err(|error| format!("{error:#}"))?.join(" "))

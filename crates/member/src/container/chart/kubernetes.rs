@@ -1,6 +1,6 @@
 //! Requests to the API server of the Kubernetes cluster that this pod runs in.
 
-use crate::variables::required;
+use crate::container::variables::required;
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{Method, Request, StatusCode};

@@ -6,7 +6,7 @@
 
 use super::kubernetes::Api;
 use super::rules::start::FOUNDER;
-use crate::variables::{is_on, optional, required};
+use crate::container::variables::{is_on, optional, required};
 use rand::distr::{Alphanumeric, SampleString};
 use serde_json::{Value, json};
 use std::path::PathBuf;

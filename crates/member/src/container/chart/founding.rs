@@ -5,7 +5,7 @@ use super::pod::{Pod, await_confirmation};
 use super::progress::ROUND;
 use super::rules::start::{EXISTING, Source};
 use super::volume::{SCRATCH, SNAPSHOT};
-use crate::variables::is_on;
+use crate::container::variables::is_on;
 use rpc_client::{Client, Options};
 use config::command_line::{CommandLineError, Request};
 use model::Rejection;
