@@ -1,4 +1,4 @@
-//! `quorate grpc-proxy start`: reads the flags, and starts the proxy of the crate `grpc-proxy`.
+//! `quorate grpc-proxy start`: reads the flags, and starts the proxy of the crate `proxy`.
 
 mod flags;
 mod protection;
@@ -8,7 +8,7 @@ use crate::gateway_command::Search;
 use config::command_line;
 use config::value;
 use flags::Values;
-use grpc_proxy::{Connections, Content, Listener, Proxy, Registration, Resources, serve_all};
+use proxy::{Connections, Content, Listener, Proxy, Registration, Resources, serve_all};
 use member::fd_budget::FdBudget;
 use member::metrics;
 use member::notify::ServiceManager;
@@ -62,7 +62,7 @@ async fn start(values: &Values) -> Result<(), String> {
     let mut allowed = UnsafeAllow::default();
     allowed.add_variable(&std::env::var(UnsafeAllow::VARIABLE).unwrap_or_default())?;
     protection::enforce(values, &mut cluster, &allowed)?;
-    let options = grpc_proxy::Options {
+    let options = proxy::Options {
         cluster,
         sync_interval: values.endpoints_auto_sync_interval,
         namespace: values.namespace.clone(),

@@ -1,8 +1,8 @@
 //! The cache for serializable reads.
 
 use bytes::Bytes;
-use grpc_proxy::RangeCache;
-use grpc_proxy::range_cache::{CacheKey, MAX_AGE};
+use proxy::RangeCache;
+use proxy::range_cache::{CacheKey, MAX_AGE};
 use model::KeyRange;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use proptest::prelude::*;

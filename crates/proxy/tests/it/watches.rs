@@ -2,8 +2,8 @@
 
 use crate::cluster::{Cluster, Upstream};
 use bytes::Bytes;
-use grpc_proxy::WatchHub;
-use grpc_proxy::watch_hub::{Action, Caller, Limits};
+use proxy::WatchHub;
+use proxy::watch_hub::{Action, Caller, Limits};
 use model::KeyRange;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use model::pb::mvccpb::{Event, KeyValue};
@@ -345,7 +345,7 @@ proptest! {
 
 support::seeded_bugs::test_detection!(
     random_clients_find_each_seeded_bug,
-    grpc_proxy::watch_hub::ProxyBug,
+    proxy::watch_hub::ProxyBug,
     || {
         use proptest::strategy::ValueTree;
         let mut runner = proptest::test_runner::TestRunner::deterministic();
