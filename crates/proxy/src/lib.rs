@@ -20,6 +20,7 @@ mod services;
 mod upstream;
 pub mod watch_hub;
 mod watches;
+pub mod commands;
 
 pub use proxy::{Connections, Options, Proxy};
 pub use range_cache::RangeCache;

@@ -4,7 +4,7 @@ use config::command_line::{self, Request};
 use member::occupancy::Occupancy;
 use member::{run, signal};
 #[cfg(feature = "proxies")]
-use proxies::{gateway_command, grpc_proxy_command};
+use proxy::commands::{gateway_command, grpc_proxy_command};
 use rustix::fs::Mode;
 use rustix::process::umask;
 use std::process::ExitCode;

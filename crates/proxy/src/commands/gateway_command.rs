@@ -1,6 +1,6 @@
 //! `quorate gateway start`: a TCP proxy in front of a cluster, for clients that know only one address.
 
-use crate::tcp_proxy::TcpProxy;
+use crate::commands::tcp_proxy::TcpProxy;
 use rpc_client::{Tls, tls_config};
 use config::arguments::start_command;
 use config::command_line;
@@ -76,7 +76,7 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     if let Ok(log) = telemetry::logging::Options::new("info", "json", vec!["default".into()]) {
         let _ = telemetry::logging::init(&log);
     }
-    let runtime = match crate::runtime::new() {
+    let runtime = match crate::commands::runtime::new() {
         Ok(runtime) => runtime,
         Err(error) => return fail(error),
     };

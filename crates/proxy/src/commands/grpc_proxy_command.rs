@@ -3,12 +3,12 @@
 mod flags;
 mod protection;
 
-use crate::gateway_command;
-use crate::gateway_command::Search;
+use crate::commands::gateway_command;
+use crate::commands::gateway_command::Search;
 use config::command_line;
 use config::value;
 use flags::Values;
-use proxy::{Connections, Content, Listener, Proxy, Registration, Resources, serve_all};
+use crate::{Connections, Content, Listener, Proxy, Registration, Resources, serve_all};
 use member::fd_budget::FdBudget;
 use member::metrics;
 use member::notify::ServiceManager;
@@ -39,7 +39,7 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     if let Ok(log) = telemetry::logging::Options::new(level, "json", vec!["default".into()]) {
         let _ = telemetry::logging::init(&log);
     }
-    let runtime = crate::runtime::new();
+    let runtime = crate::commands::runtime::new();
     let result = runtime
         .map_err(text)
         .and_then(|runtime| runtime.block_on(start(&values)));
@@ -62,7 +62,7 @@ async fn start(values: &Values) -> Result<(), String> {
     let mut allowed = UnsafeAllow::default();
     allowed.add_variable(&std::env::var(UnsafeAllow::VARIABLE).unwrap_or_default())?;
     protection::enforce(values, &mut cluster, &allowed)?;
-    let options = proxy::Options {
+    let options = crate::Options {
         cluster,
         sync_interval: values.endpoints_auto_sync_interval,
         namespace: values.namespace.clone(),
