@@ -36,7 +36,7 @@ pub mod programs {
     /// the program again to parse the files that users import.
     pub fn quorate(engines: Engines) -> ExitCode {
         #[cfg(feature = "jemalloc")]
-        let watch_memory = allocator::watch_memory;
+        let watch_memory = server::allocator::watch_memory;
         #[cfg(not(feature = "jemalloc"))]
         let watch_memory = || {};
         server::main(engines, watch_memory)

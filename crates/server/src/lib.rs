@@ -4,5 +4,7 @@
 #[cfg(feature = "dev")]
 mod dev;
 mod program;
+#[cfg(feature = "jemalloc")]
+pub mod allocator;
 
 pub use program::main;

@@ -2,7 +2,7 @@
 
 fn main() -> std::process::ExitCode {
     #[cfg(feature = "jemalloc")]
-    let watch_memory = allocator::watch_memory;
+    let watch_memory = server::allocator::watch_memory;
     #[cfg(not(feature = "jemalloc"))]
     let watch_memory = || {};
     server::main(storage_engines::Engines::built_in(), watch_memory)

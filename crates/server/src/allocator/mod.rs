@@ -1,7 +1,6 @@
 //! Memory allocator of the server process and its settings.
 //!
-//! Naming any item of this crate makes jemalloc the global allocator. So only programs may do that, and the library of
-//! `server` does not.
+//! It becomes the global allocator of every program that links this crate with the feature `jemalloc`.
 
 mod memory_pressure;
 
