@@ -2,7 +2,7 @@
 
 use crate::cli::help::{groups, names};
 use crate::flag::{Flag, Kind, Support};
-use golden::markdown::{code, description_and_default, prose, table};
+use test_support::golden::markdown::{code, description_and_default, prose, table};
 
 const INTRODUCTION: &str = "\
 # Settings reference
@@ -73,7 +73,7 @@ fn the_settings_reference_is_current() {
         let items: Vec<_> = names(support).iter().map(|name| format!("- `{name}`")).collect();
         blocks.extend([text.to_owned(), items.join("\n")]);
     }
-    golden::check(
+    test_support::golden::check(
         concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/settings.md"),
         &(blocks.join("\n\n") + "\n"),
     );

@@ -39,7 +39,7 @@ mod tests {
         for status in [fault, late] {
             table += &format!("{:<18} {}\n", code_name(status.code()), status.message());
         }
-        golden::check(concat!(env!("CARGO_MANIFEST_DIR"), "/src/status.golden"), &table);
+        test_support::golden::check(concat!(env!("CARGO_MANIFEST_DIR"), "/src/status.golden"), &table);
     }
 
     #[test]

@@ -100,7 +100,7 @@ fn every_response_in_every_format() {
     lease_responses(&mut out);
     cluster_responses(&mut out);
     auth_responses(&mut out);
-    golden::check(
+    test_support::golden::check(
         concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/printers"),
         &out,
     );

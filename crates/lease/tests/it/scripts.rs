@@ -164,8 +164,8 @@ fn join(keys: &[Bytes]) -> String {
 
 #[test]
 fn scripts_produce_the_recorded_output() {
-    golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts"), |script| {
+    test_support::golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts"), |script| {
         let mut harness = Harness::new();
-        golden::run_blocks(script, |line| harness.run(line))
+        test_support::golden::run_blocks(script, |line| harness.run(line))
     });
 }

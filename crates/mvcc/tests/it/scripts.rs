@@ -11,7 +11,7 @@ use storage::memory::MemoryBackend;
 
 #[test]
 fn scripts_produce_the_recorded_output() {
-    golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/scripts"), run);
+    test_support::golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/scripts"), run);
 }
 
 /// Runs all sections, which are separated by empty lines, on the same store.

@@ -277,7 +277,7 @@ fn run_script(script: &str) -> String {
 
 #[test]
 fn scripts_match_recorded_output() {
-    golden::check_scripts(
+    test_support::golden::check_scripts(
         concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/scripts"),
         run_script,
     );

@@ -9,7 +9,7 @@ use storage::memory::MemoryBackend;
 
 #[test]
 fn scripts_produce_the_recorded_output() {
-    golden::check_scripts(
+    test_support::golden::check_scripts(
         concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts"),
         |recorded| {
             let input = recorded.split("\n---\n").next().unwrap().trim_end();

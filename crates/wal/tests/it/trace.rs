@@ -5,7 +5,7 @@ use crate::util::{commit, create, entries, marker, open};
 use wal::{MemoryDir, Record};
 
 fn check(name: &str, actual: &str) {
-    golden::check(
+    test_support::golden::check(
         format!("{}/tests/it/traces/{name}", env!("CARGO_MANIFEST_DIR")),
         actual,
     );

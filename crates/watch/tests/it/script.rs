@@ -13,7 +13,7 @@ use watch::{Options, StreamOptions, WatchReceiver, WatchSender};
 
 #[test]
 fn scripts_produce_the_recorded_output() {
-    golden::check_scripts(
+    test_support::golden::check_scripts(
         concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts"),
         |recorded| {
             let input = recorded.split("---\n").next().unwrap();

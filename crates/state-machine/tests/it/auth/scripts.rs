@@ -238,8 +238,8 @@ fn show(response: Result<Response, Rejection>) -> String {
 
 #[test]
 fn scripts_produce_the_recorded_output() {
-    golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/auth/scripts"), |script| {
+    test_support::golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/auth/scripts"), |script| {
         let mut harness = Harness::new();
-        golden::run_blocks(script, |line| harness.run(line))
+        test_support::golden::run_blocks(script, |line| harness.run(line))
     });
 }

@@ -159,8 +159,8 @@ fn new_member(host: &str, is_learner: bool) -> Member {
 
 #[test]
 fn scripts_produce_the_recorded_output() {
-    golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/membership/scripts"), |script| {
+    test_support::golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/membership/scripts"), |script| {
         let mut harness = Harness::default();
-        golden::run_blocks(script, |line| harness.run(line))
+        test_support::golden::run_blocks(script, |line| harness.run(line))
     });
 }

@@ -1,7 +1,7 @@
 //! Generates the command references in docs/ from the `--help` output of the built programs.
 
 use e2e_tests::binary;
-use golden::markdown::{code, description_and_default, prose, table};
+use test_support::golden::markdown::{code, description_and_default, prose, table};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
@@ -260,6 +260,6 @@ impl Page {
             "{}/../../../docs/reference/{program}.md",
             env!("CARGO_MANIFEST_DIR")
         );
-        golden::check(path, &(self.blocks.join("\n\n") + "\n"));
+        test_support::golden::check(path, &(self.blocks.join("\n\n") + "\n"));
     }
 }
