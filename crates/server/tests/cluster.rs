@@ -6,7 +6,7 @@ use rpc_client::{Client, Mutex, Session, Watcher, kv};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
-use test_process::{Process, ReservedPort, reserve_port};
+use test_support::process::{Process, ReservedPort, reserve_port};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -10,7 +10,7 @@ use prost_reflect::DynamicMessage;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
-use test_process::{Process, ReservedPort, Signal, reserve_port};
+use test_support::process::{Process, ReservedPort, Signal, reserve_port};
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);

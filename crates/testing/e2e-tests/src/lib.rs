@@ -28,7 +28,7 @@ pub use member::{Member, Outcome, binary, etcd_binary, server_binary};
 pub use network::{Network, inside};
 pub use pki::{Authority, Identity};
 pub use tcp_proxy::TcpProxy;
-pub use test_process::{Process, ReservedPort, reserve_port};
+pub use test_support::process::{Process, ReservedPort, reserve_port};
 pub use wait::eventually;
 
 /// Returns whether `QUORATE_ALONE` lets tests use the whole machine. A test that depends on it has the attribute

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
-use test_process::{Process, ReservedPort, Signal, reserve_port};
+use test_support::process::{Process, ReservedPort, Signal, reserve_port};
 
 /// Member: addresses, files, and its process while it runs.
 pub struct Member {

@@ -4,7 +4,7 @@ use crate::{Case, Outcome, probe};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use test_process::{Process, ReservedPort, reserve_port};
+use test_support::process::{Process, ReservedPort, reserve_port};
 
 /// The programs of etcd or of Quorate.
 pub struct Product {

@@ -1,3 +1,4 @@
 //! Helpers that the tests of several crates share.
 
 pub mod golden;
+pub mod process;

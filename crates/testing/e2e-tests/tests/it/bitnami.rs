@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use test_process::{Process, ReservedPort, reserve_port_on_all_addresses};
+use test_support::process::{Process, ReservedPort, reserve_port_on_all_addresses};
 
 const PASSWORD: &str = "two words:$x";
 

@@ -2,7 +2,7 @@
 
 use e2e_tests::{binary, server_binary};
 use std::process::Command;
-use test_process::{Process, ReservedPort, reserve_port};
+use test_support::process::{Process, ReservedPort, reserve_port};
 
 /// A working directory, with the variables of `docker-compose.yml` and its image.
 struct Container {

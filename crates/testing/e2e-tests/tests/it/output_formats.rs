@@ -8,7 +8,7 @@ use std::fs;
 use std::io::{Read, Seek, Write};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
-use test_process::{ReservedPort, reserve_port_on_all_addresses};
+use test_support::process::{ReservedPort, reserve_port_on_all_addresses};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// Exit status for a format that a command does not have.

@@ -5,7 +5,7 @@ use super::{Expect, Input, Medium};
 use crate::member::spawn;
 use std::path::Path;
 use tempfile::TempDir;
-use test_process::{ReservedPort, Signal, reserve_port_on_all_addresses};
+use test_support::process::{ReservedPort, Signal, reserve_port_on_all_addresses};
 
 /// The whole view of a member that ends by itself right after it was healthy.
 const ENDED: &str = "ends after it was healthy";

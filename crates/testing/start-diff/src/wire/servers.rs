@@ -8,7 +8,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use tempfile::TempDir;
-use test_process::{Process, ReservedPort, reserve_port};
+use test_support::process::{Process, ReservedPort, reserve_port};
 
 /// Running servers with the same data in both products. They stop when this value is dropped.
 pub struct Servers {
