@@ -3,7 +3,7 @@
 
 use crate::cluster::connect;
 use etcd_client::{Client, Compare, CompareOp, Txn, TxnOp, TxnOpResponse};
-use linearizability::{Call, Operation, Response, Verdict};
+use test_support::linearizability::{Call, Operation, Response, Verdict};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -90,7 +90,7 @@ impl RegisterWorkload {
     /// Stops the clients. Returns the number of operations, and the verdict on their history.
     pub async fn finish(self) -> (usize, Verdict) {
         let history = self.history().await;
-        (history.len(), linearizability::check(&history, STEPS))
+        (history.len(), test_support::linearizability::check(&history, STEPS))
     }
 
     /// Stops the clients and checks their history. Fails if it is not linearizable, or if too much of it is unchecked.
@@ -122,7 +122,7 @@ fn verify(mut history: Vec<Operation>, steps: u64) -> anyhow::Result<Coverage> {
     history.sort_by(|one, other| one.key.cmp(&other.key));
     let mut coverage = Coverage::default();
     for operations in history.chunk_by(|one, other| one.key == other.key) {
-        match linearizability::check(operations, steps) {
+        match test_support::linearizability::check(operations, steps) {
             Verdict::Linearizable => coverage.linearizable += operations.len(),
             Verdict::Unknown { .. } => coverage.unchecked += operations.len(),
             Verdict::Violation {

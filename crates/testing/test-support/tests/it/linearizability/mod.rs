@@ -3,7 +3,7 @@
 mod known;
 mod random;
 
-use linearizability::{Call, Operation, Response, Verdict, check};
+use test_support::linearizability::{Call, Operation, Response, Verdict, check};
 
 pub const STEPS: u64 = 1_000_000;
 

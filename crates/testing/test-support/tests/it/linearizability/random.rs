@@ -1,8 +1,8 @@
 //! Random histories: those of a real register must pass, and on small arbitrary ones the checker must agree with an
 //! exhaustive search.
 
-use crate::is_good;
-use linearizability::{Call, Operation, Response};
+use crate::linearizability::is_good;
+use test_support::linearizability::{Call, Operation, Response};
 use support::SplitMix64;
 
 fn call(random: &mut SplitMix64, values: u64) -> Call {

@@ -1,6 +1,6 @@
 //! Search for a linearization.
 
-use crate::operation::Operation;
+use crate::linearizability::operation::Operation;
 use std::collections::{BTreeMap, HashSet};
 
 /// Result of a check.

@@ -1,9 +1,9 @@
 //! Hand-written histories.
 
-use crate::{is_good, lost, op};
-use linearizability::Call::{CompareAndSwap, Delete, Get, Put};
-use linearizability::Response::{Deleted, Done, Found, Previous, Swapped, Value};
-use linearizability::{Verdict, check};
+use crate::linearizability::{is_good, lost, op};
+use test_support::linearizability::Call::{CompareAndSwap, Delete, Get, Put};
+use test_support::linearizability::Response::{Deleted, Done, Found, Previous, Swapped, Value};
+use test_support::linearizability::{Verdict, check};
 
 #[test]
 fn sequential_operations_are_linearizable() {
@@ -99,7 +99,7 @@ fn keys_are_checked_separately() {
     let mut wrong = op(1, 4, 5, Get, Value(Some(9)));
     wrong.key = "other".to_owned();
     let history = [op(1, 0, 1, Put(9), Done), wrong];
-    let Verdict::Violation { key, history, .. } = check(&history, crate::STEPS) else {
+    let Verdict::Violation { key, history, .. } = check(&history, crate::linearizability::STEPS) else {
         panic!("expected a violation: the other key was never written");
     };
     assert_eq!((key.as_str(), history.len()), ("other", 1));
