@@ -1,4 +1,4 @@
-//! `e2e-tests` tests this program in depth. `cargo test` builds it for them only if its own crate has a test in `tests/`.
+//! `e2e` tests this program in depth. `cargo test` builds it for them only if its own crate has a test in `tests/`.
 
 use std::process::Command;
 

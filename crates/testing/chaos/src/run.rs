@@ -12,7 +12,7 @@ use crate::plan::{Fault, Plan};
 use crate::security;
 use crate::testbed::{self, Host, POLL, Testbed};
 use crate::verdicts::{self, Verdict, Verdicts};
-use e2e_tests::{Coverage, RegisterWorkload};
+use e2e::{Coverage, RegisterWorkload};
 use std::cell::Cell;
 use std::process::Command;
 use std::sync::atomic::Ordering::SeqCst;

@@ -3,7 +3,7 @@
 //! Clients reach a member through a tunnel in this process, which adds TLS and a client certificate. Those that speak
 //! HTTP/2 by themselves then need no TLS of their own.
 
-use e2e_tests::{Authority, Identity};
+use e2e::{Authority, Identity};
 use etcd_client::{Client, Permission};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};

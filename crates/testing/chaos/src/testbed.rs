@@ -8,7 +8,7 @@ use crate::plan::{Engine, Fault, Plan};
 use crate::security::{Entrances, Security};
 use anyhow::{Context, ensure};
 use bench::relay::Relay;
-use e2e_tests::{Clock, Cluster, DiskFaults, Member, Network, Setup, TcpProxy};
+use e2e::{Clock, Cluster, DiskFaults, Member, Network, Setup, TcpProxy};
 use etcd_client::{Client, StatusResponse};
 use rustix::process::{Pid, Signal};
 use std::cell::{Cell, RefCell, RefMut};

@@ -5,7 +5,7 @@
 //! The parts are `caches`, `calls`, `outage`, `handles`, `deposed` and `resume`. If `NGINX` names that program, `handles`
 //! also runs through it. Each result is a line for scripts/charts.
 
-use e2e_tests::{Cluster, Process, reserve_port};
+use e2e::{Cluster, Process, reserve_port};
 use etcd_client::{DeleteOptions, Txn, TxnOp};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use quorate_client::Client;
@@ -164,7 +164,7 @@ async fn outage(cluster: &mut Cluster, client: &Client) -> Result {
     let registrations = stream::iter(0..1000).map(|number| client.register(format!("fleet/{number}"), VALUE));
     let registrations: Vec<_> = registrations.buffer_unordered(50).try_collect().await?;
     let before = client.list("fleet/").await?;
-    cluster.members.iter_mut().for_each(e2e_tests::Member::kill);
+    cluster.members.iter_mut().for_each(e2e::Member::kill);
     tokio::time::sleep(Duration::from_secs(15)).await;
     cluster.start_all();
     let began = Instant::now();
@@ -306,7 +306,7 @@ async fn deposed(cluster: &Cluster, client: &Client) -> Result {
 async fn sent_bytes(cluster: &Cluster) -> Result<f64> {
     let mut sum = 0.0;
     for member in &cluster.members {
-        let (_, page) = e2e_tests::get(member.client_port, "/metrics").await?;
+        let (_, page) = e2e::get(member.client_port, "/metrics").await?;
         let mut lines = page.lines();
         let value = lines.find_map(|line| line.strip_prefix("etcd_network_client_grpc_sent_bytes_total "));
         sum += value.ok_or("no metric")?.parse::<f64>()?;

@@ -1,7 +1,7 @@
 //! The three programs of one version.
 
 use anyhow::{Context, Result, ensure};
-use e2e_tests::{Cluster, Setup, binary, server_binary};
+use e2e::{Cluster, Setup, binary, server_binary};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

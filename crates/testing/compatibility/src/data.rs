@@ -9,7 +9,7 @@ mod sample;
 use crate::build::KEEP_REVISION;
 use crate::{Build, TIMEOUT, archive};
 use anyhow::{Context, Result, bail, ensure};
-use e2e_tests::{Cluster, Member, Setup, eventually};
+use e2e::{Cluster, Member, Setup, eventually};
 use std::path::Path;
 
 /// The description of the data in a recorded release.
@@ -183,7 +183,7 @@ pub(crate) async fn start(cluster: &mut Cluster) -> Result<()> {
     let member = &mut cluster.members[0];
     member.start();
     let ready = async {
-        while !matches!(e2e_tests::get(member.client_port, "/readyz").await, Ok((200, _))) {
+        while !matches!(e2e::get(member.client_port, "/readyz").await, Ok((200, _))) {
             ensure!(member.is_running(), "the member stopped:\n{}", member.log_tail());
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;
         }

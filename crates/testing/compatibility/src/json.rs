@@ -5,7 +5,7 @@
 
 use crate::{Build, TIMEOUT};
 use anyhow::{Context, Result, ensure};
-use e2e_tests::{Cluster, Setup, eventually};
+use e2e::{Cluster, Setup, eventually};
 use etcd_client::{LeaseGrantOptions, PutOptions};
 use serde_json::Value;
 use std::collections::BTreeSet;

@@ -8,7 +8,7 @@ mod workload;
 
 use crate::{Build, TIMEOUT};
 use anyhow::{Context, Result, ensure};
-use e2e_tests::{Cluster, Setup, eventually};
+use e2e::{Cluster, Setup, eventually};
 use workload::Workload;
 
 /// Entries after which a member releases its log, so that a member that was down needs a snapshot.
@@ -98,7 +98,7 @@ impl Upgrade<'_> {
     }
 
     async fn received_snapshot(&self, member: usize) -> Result<bool> {
-        let (_, metrics) = e2e_tests::get(self.cluster.members[member].client_port, "/metrics").await?;
+        let (_, metrics) = e2e::get(self.cluster.members[member].client_port, "/metrics").await?;
         let mut counters = metrics
             .lines()
             .filter(|line| line.starts_with("etcd_network_snapshot_receive_success"));

@@ -1,3 +1,3 @@
-//! Tests of SRV discovery with a fake DNS server. Discovery through clusters is tested in the crate `e2e-tests`.
+//! Tests of SRV discovery with a fake DNS server. Discovery through clusters is tested in the crate `e2e`.
 
 mod srv;

@@ -2,7 +2,7 @@
 
 use super::connect;
 use super::ledger::revision;
-use e2e_tests::wire::{RawHttp2Client, field, number};
+use e2e::wire::{RawHttp2Client, field, number};
 use etcd_client::{Client, GetOptions, Txn, TxnOp};
 use futures::future::join_all;
 use std::net::SocketAddr;

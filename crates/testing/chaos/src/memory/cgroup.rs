@@ -1,7 +1,7 @@
 //! A real memory limit for one member.
 
 use anyhow::Context;
-use e2e_tests::Member;
+use e2e::Member;
 use std::fs;
 use std::path::PathBuf;
 

@@ -8,7 +8,7 @@ mod requests;
 
 use anyhow::{Context, bail};
 use cgroup::Cgroup;
-use e2e_tests::{Cluster, Setup};
+use e2e::{Cluster, Setup};
 use etcd_client::{Client, LeaseKeepAliveStream, LeaseKeeper};
 use requests::{Action, Load};
 use std::convert::Infallible;
@@ -101,7 +101,7 @@ async fn run(cluster: &mut Cluster, options: &MemoryOptions, seed: u64) -> anyho
         }
     }
     result?;
-    cluster.members.iter_mut().for_each(e2e_tests::Member::kill);
+    cluster.members.iter_mut().for_each(e2e::Member::kill);
     cluster.start_all();
     tokio::select! {
         Err(error) = supervise(cluster, &mut peak) => Err(error.context("after a restart")),

@@ -8,7 +8,7 @@ use super::Nemesis;
 use crate::history::{AFTERMATH, Check, Scope};
 use crate::plan::{Engine, Fault, Step};
 use crate::testbed::POLL;
-use e2e_tests::DiskFaults;
+use e2e::DiskFaults;
 use rustix::io::Errno;
 use std::fs::{File, Metadata};
 use std::os::unix::fs::FileExt;

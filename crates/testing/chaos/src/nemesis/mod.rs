@@ -10,7 +10,7 @@ use crate::clients::unusual;
 use crate::history::{ActiveFault, Check, Request, Scope};
 use crate::plan::{Fault, Step, shuffled};
 use crate::testbed::{self, DISK_BYTES, POLL, Testbed};
-use e2e_tests::wire::RawHttp2Client;
+use e2e::wire::RawHttp2Client;
 use futures::stream::{FuturesUnordered, StreamExt};
 use rustix::process::Signal;
 use std::cell::{Cell, RefCell};

@@ -9,7 +9,7 @@ use crate::history::{Check, Request, Scope};
 use crate::loop_disk::Loss;
 use crate::plan::{Engine, Fault, Step};
 use crate::testbed::{self, Counted, POLL};
-use e2e_tests::FatalSync;
+use e2e::FatalSync;
 use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;

@@ -39,7 +39,7 @@ fn random_faults_cause_no_violation() {
         "--seeds=6 --at-once=3 --heal-seconds=60 --steps=17 --faults=kill,isolate,one-way,slow-log,slow-store,full-disk,\
          clock-jump,move-leader,replace,compact,large-writes,paused-reader,slow-writes,flip-bit,zero-block,cut-file,read-error".to_owned(),
     ];
-    let (server, directory) = (e2e_tests::server_binary(), std::env::temp_dir());
+    let (server, directory) = (e2e::server_binary(), std::env::temp_dir());
     let runs = runs.map(|run| start(&server, &directory, &run));
     for (has_passed, report) in runs.map(finish) {
         assert!(
@@ -56,7 +56,7 @@ fn distant_replicas_cause_no_violation() {
     let arguments =
         "--seeds=4 --replicas=3 --round-trip-millis=60 --steps=6 --faults=kill,isolate,move-leader";
     let (has_passed, report) = finish(start(
-        &e2e_tests::server_binary(),
+        &e2e::server_binary(),
         &std::env::temp_dir(),
         arguments,
     ));
@@ -96,7 +96,7 @@ fn power_cuts_cause_no_violation() {
             "12 power cuts with Fjall",
         ),
     ];
-    let (server, directory) = (e2e_tests::server_binary(), std::env::temp_dir());
+    let (server, directory) = (e2e::server_binary(), std::env::temp_dir());
     let runs = runs.map(|(run, text)| (start(&server, &directory, &format!("{run} {POWER_CUTS}")), text));
     for ((has_passed, report), text) in runs.map(|(run, text)| (finish(run), text)) {
         assert!(
@@ -141,7 +141,7 @@ fn wrapped_server(directory: &Path, command: &str) -> PathBuf {
     let server = directory.join("wrapped");
     let script = format!(
         "#!/bin/sh\n{command}\nexec '{}' \"$@\"\n",
-        e2e_tests::server_binary().display()
+        e2e::server_binary().display()
     );
     std::fs::write(&server, script).unwrap();
     std::fs::set_permissions(&server, std::fs::Permissions::from_mode(0o755)).unwrap();
@@ -176,7 +176,7 @@ fn server_that_forgets_its_data_is_worse_than_etcd() {
     let directory = tempfile::tempdir().unwrap();
     for tool in ["quoratectl", "quorateutl"] {
         std::os::unix::fs::symlink(
-            e2e_tests::server_binary().with_file_name(tool),
+            e2e::server_binary().with_file_name(tool),
             directory.path().join(tool),
         )
         .unwrap();
@@ -202,7 +202,7 @@ fn server_that_forgets_its_data_is_worse_than_etcd() {
 fn heavy_requests_stay_within_a_memory_limit() {
     let arguments = "memory --seeds=1 --limit-mib=256 --store-mib=150 --seconds=25";
     let (has_passed, report) = finish(start(
-        &e2e_tests::server_binary(),
+        &e2e::server_binary(),
         &std::env::temp_dir(),
         arguments,
     ));

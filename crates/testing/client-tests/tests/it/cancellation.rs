@@ -70,7 +70,7 @@ async fn canceled_recipes_leave_nothing_behind(store: Store) {
         .await;
     }
     until(async || {
-        let (_, metrics) = e2e_tests::get(cluster.members[0].client_port, "/metrics")
+        let (_, metrics) = e2e::get(cluster.members[0].client_port, "/metrics")
             .await
             .unwrap();
         metrics.contains("etcd_debugging_mvcc_watcher_total 0\n") && stored(&cluster, "x/").await.is_empty()

@@ -1,7 +1,7 @@
 //! `quoratectl register`
 
 use crate::world::{Store, stored, until};
-use e2e_tests::{Cluster, Process};
+use e2e::{Cluster, Process};
 use rustix::process::Signal;
 use std::process::Command;
 

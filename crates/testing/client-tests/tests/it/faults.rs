@@ -1,7 +1,7 @@
 //! The recipes during failures.
 
 use crate::world::{Store, shown, soon, stored, until};
-use e2e_tests::{Cluster, Network, TcpProxy, inside};
+use e2e::{Cluster, Network, TcpProxy, inside};
 use prerequisites::needs;
 use quorate_client::{Client, Error, Event};
 use std::process::Command;
@@ -201,7 +201,7 @@ pub(crate) async fn restore(store: Store, cluster: &mut Cluster) {
 async fn a_restore_leaves_nobody_waiting(store: Store) {
     let (mut cluster, client) = store.start().await;
     let mut proxy = cluster.members[0].grpc_proxy(&[]);
-    proxy.set_binary(&e2e_tests::server_binary());
+    proxy.set_binary(&e2e::server_binary());
     proxy.start();
     client.put("s/kept", "").await.unwrap();
     cluster.members[0].save_snapshot(&cluster.dir().join("snapshot"));

@@ -1,7 +1,7 @@
 //! The processes that `quoratectl lock` and `register` run.
 
 use crate::world::{Store, stored, until};
-use e2e_tests::{Cluster, Process};
+use e2e::{Cluster, Process};
 use prerequisites::needs;
 use quorate_client::Cache;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
@@ -398,7 +398,7 @@ async fn a_rolling_deploy_fails_no_request() {
     let (cluster, client) = Store::Quorate.start().await;
     let allow = |port: u16, step: &str| fs::write(cluster.dir().join(format!("{port}.{step}")), "").unwrap();
     fs::write(cluster.dir().join("server.py"), include_str!("web_server.py")).unwrap();
-    let ports = [(); 3].map(|()| e2e_tests::reserve_port());
+    let ports = [(); 3].map(|()| e2e::reserve_port());
     let mut ports = ports.iter();
     let mut deploy = || {
         let port = ports.next().unwrap().port();

@@ -1,7 +1,7 @@
 //! The recipes on a healthy cluster.
 
 use crate::world::{FOREVER, Store, shown, soon, stored, until};
-use e2e_tests::Process;
+use e2e::Process;
 use etcd_client::{DeleteOptions, Txn, TxnOp};
 use quorate_client::{Client, Error, Event, Options, RegistrationState};
 use std::collections::BTreeMap;
@@ -237,7 +237,7 @@ async fn one_login_serves_all_registrations(store: Store) {
     root.auth_enable().await.unwrap();
     let all = (0..50).map(|number| client.register(format!("web/{number}"), ""));
     let _all = futures::future::try_join_all(all).await.unwrap();
-    let (_, metrics) = e2e_tests::get(cluster.members[0].client_port, "/metrics")
+    let (_, metrics) = e2e::get(cluster.members[0].client_port, "/metrics")
         .await
         .unwrap();
     let logins = metrics

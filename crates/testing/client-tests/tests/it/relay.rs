@@ -1,6 +1,6 @@
 //! A link to a member that one response can clog.
 
-use e2e_tests::Cluster;
+use e2e::Cluster;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

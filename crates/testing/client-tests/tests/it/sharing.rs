@@ -3,7 +3,7 @@
 use crate::faults::restore;
 use crate::relay::Relay;
 use crate::world::{FOREVER, Store, shown, soon, stored, until};
-use e2e_tests::{Cluster, Setup, TcpProxy};
+use e2e::{Cluster, Setup, TcpProxy};
 use etcd_client::{DeleteOptions, Permission};
 use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
@@ -20,7 +20,7 @@ on_each_store!(
 
 /// Returns the sum of the series of a metric.
 async fn metric(cluster: &Cluster, name: &str) -> f64 {
-    let page = e2e_tests::get(cluster.members[0].client_port, "/metrics");
+    let page = e2e::get(cluster.members[0].client_port, "/metrics");
     let (_, page) = page.await.unwrap();
     page.lines()
         .filter(|line| line.starts_with(name))

@@ -1,4 +1,4 @@
-use e2e_tests::{Cluster, Setup, binary, etcd_binary};
+use e2e::{Cluster, Setup, binary, etcd_binary};
 use etcd_client::GetOptions;
 use quorate_client::{Client, Snapshot};
 use std::path::PathBuf;

@@ -3,7 +3,7 @@
 use super::sample;
 use crate::TIMEOUT;
 use anyhow::{Context, Result, bail, ensure};
-use e2e_tests::Cluster;
+use e2e::Cluster;
 use etcd_client::{
     AlarmAction, AlarmType, Client, GetOptions, KeyValue, LeaseTimeToLiveOptions, WatchOptions,
 };

@@ -1,7 +1,7 @@
 //! The data that each release stores: at least one of each kind of row.
 
 use anyhow::{Context, Result, ensure};
-use e2e_tests::Cluster;
+use e2e::Cluster;
 use etcd_client::{
     Client, CompactionOptions, DeleteOptions, GetOptions, LeaseGrantOptions, Permission, PutOptions, Txn,
     TxnOp, UserAddOptions,

@@ -3,7 +3,7 @@
 use crate::data::start;
 use crate::{Build, archive};
 use anyhow::{Result, ensure};
-use e2e_tests::Setup;
+use e2e::Setup;
 use serde_json::Value;
 use std::path::Path;
 

@@ -3,7 +3,7 @@
 use crate::data::start;
 use crate::{Build, TIMEOUT, archive};
 use anyhow::{Context, Result, ensure};
-use e2e_tests::{Cluster, Setup, eventually};
+use e2e::{Cluster, Setup, eventually};
 use etcd_client::{CompactionOptions, WatchOptions};
 use std::path::Path;
 

@@ -3,7 +3,7 @@
 use crate::Build;
 use crate::data::start;
 use anyhow::{Result, ensure};
-use e2e_tests::Setup;
+use e2e::Setup;
 use etcd_client::GetOptions;
 use std::path::Path;
 

@@ -2,7 +2,7 @@
 
 use crate::{Build, TIMEOUT, archive};
 use anyhow::{Result, ensure};
-use e2e_tests::{Member, Setup, eventually, reserve_port};
+use e2e::{Member, Setup, eventually, reserve_port};
 use std::path::Path;
 
 /// Name of the folder's archive in a recorded release.

@@ -3,7 +3,7 @@
 use crate::data::start;
 use crate::{Build, TIMEOUT, archive};
 use anyhow::{Context, Result, ensure};
-use e2e_tests::{Cluster, Setup};
+use e2e::{Cluster, Setup};
 use serde_json::{Value, json};
 use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -2,7 +2,7 @@
 
 use crate::{Build, TIMEOUT};
 use anyhow::{Context, Result, ensure};
-use e2e_tests::{Cluster, Setup, eventually};
+use e2e::{Cluster, Setup, eventually};
 use etcd_client::{Client, CompactionOptions, ConnectOptions};
 
 /// Prepares each use with `old`, and continues it with `new`.
@@ -24,7 +24,7 @@ async fn restart(cluster: &mut Cluster, member: usize, build: &Build) {
     cluster.members[member].start();
     let port = cluster.members[member].client_port;
     eventually(TIMEOUT, async || {
-        ensure!(e2e_tests::get(port, "/readyz").await?.0 == 200, "not ready");
+        ensure!(e2e::get(port, "/readyz").await?.0 == 200, "not ready");
         Ok(())
     })
     .await;
@@ -32,7 +32,7 @@ async fn restart(cluster: &mut Cluster, member: usize, build: &Build) {
 
 async fn wait_for_metric(cluster: &Cluster, member: usize, line: &str) {
     eventually(TIMEOUT, async || {
-        let (_, metrics) = e2e_tests::get(cluster.members[member].client_port, "/metrics").await?;
+        let (_, metrics) = e2e::get(cluster.members[member].client_port, "/metrics").await?;
         ensure!(metrics.contains(&format!("\n{line}")), "no metric {line}");
         Ok(())
     })

@@ -2,7 +2,7 @@
 
 use crate::TIMEOUT;
 use anyhow::{Context, Result, ensure};
-use e2e_tests::{Cluster, eventually};
+use e2e::{Cluster, eventually};
 use etcd_client::{AlarmAction, AlarmType, Client, LeaseTimeToLiveOptions, LockOptions, PutOptions};
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use crate::TIMEOUT;
 use anyhow::{Context, Result, ensure};
-use e2e_tests::{Acknowledged, Cluster, ResumingWatch, connect, eventually};
+use e2e::{Acknowledged, Cluster, ResumingWatch, connect, eventually};
 use etcd_client::{Client, GetOptions, LockOptions, PutOptions};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

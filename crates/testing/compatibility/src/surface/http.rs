@@ -3,7 +3,7 @@
 use super::Surface;
 use crate::{Build, TIMEOUT};
 use anyhow::{Context, Result, bail};
-use e2e_tests::{Cluster, Setup, get};
+use e2e::{Cluster, Setup, get};
 use etcd_client::CompactionOptions;
 use regex::Regex;
 use std::collections::BTreeSet;
@@ -37,7 +37,7 @@ impl Server {
         cluster.start_all();
         cluster.wait_ready().await;
         let client = cluster.client().await;
-        e2e_tests::eventually(TIMEOUT, async || {
+        e2e::eventually(TIMEOUT, async || {
             let mut client = client.clone();
             let _watch = client.watch("key", None).await?;
             let lease = client.lease_grant(60, None).await?.id();

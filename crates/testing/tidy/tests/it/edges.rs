@@ -500,10 +500,10 @@ const INTERNAL: &[(&str, &[&str])] = &[
     // States the rules independently of the code that implements them.
     ("raft-model", &[]),
     ("trace-collector", &["otlp"]),
-    ("e2e-tests", &["linearizability", "support", "test-process"]),
+    ("e2e", &["linearizability", "support", "test-process"]),
     // bench: only its relay.
-    ("chaos", &["bench", "e2e-tests", "support"]),
-    ("compatibility", &["differential", "e2e-tests", "start-diff"]),
+    ("chaos", &["bench", "e2e", "support"]),
+    ("compatibility", &["differential", "e2e", "start-diff"]),
     // Uses only the binaries of the servers.
     ("differential", &["api", "model", "test-process"]),
     // x509: signs the generated certificates.
@@ -562,7 +562,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
             "sim",
             "fuzzing",
             "trace-collector",
-            "e2e-tests",
+            "e2e",
             "chaos",
             "compatibility",
             "differential",
@@ -597,7 +597,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     (
         "anyhow",
         &[
-            "e2e-tests",
+            "e2e",
             "chaos",
             "compatibility",
             "differential",

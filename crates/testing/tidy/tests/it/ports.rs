@@ -91,7 +91,7 @@ fn open_ports_are_recognized() {
             "podman run --publish=0.0.0.0:1:2 a",
             "docker run --publish [::1]:1:2 a",
         ),
-        ("docker run -P a", "cargo run -p e2e-tests"),
+        ("docker run -P a", "cargo run -p e2e"),
         (
             r#"ports: ["127.0.0.1:1:1", "2:2"]"#,
             r#"ports: ["${BIND:-127.0.0.1}:1:1"]"#,

@@ -5,7 +5,7 @@ use super::protocol::within;
 use super::site::{ROOT, Site, path};
 use crate::twin::schedule::step::{Action, Change, Stall, Step};
 use anyhow::Context;
-use e2e_tests::Process;
+use e2e::Process;
 use etcd_client::MemberAddOptions;
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};

@@ -8,7 +8,7 @@ use crate::twin::schedule::guests::{GUEST, Visit};
 use crate::twin::schedule::step::{Action, ClusterName, MACHINES, Settings};
 use crate::twin::schedule::{Platform, Schedule};
 use anyhow::Context;
-use e2e_tests::{Network, Process};
+use e2e::{Network, Process};
 use rustix::process::Signal;
 use std::cell::RefCell;
 use std::path::PathBuf;

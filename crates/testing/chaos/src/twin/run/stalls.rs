@@ -2,7 +2,7 @@
 
 use super::site::{Site, path};
 use crate::twin::schedule::step::Stall;
-use e2e_tests::Process;
+use e2e::Process;
 use std::process::Command;
 use std::time::Duration;
 use tokio::time::sleep;
