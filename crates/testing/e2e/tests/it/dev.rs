@@ -242,7 +242,7 @@ fn script_continues_while_the_leader_is_frozen() {
     assert!(after.contains("OK\n2\n"), "{output}");
     let count = |state| after.lines().filter(|line| line.ends_with(state)).count();
     assert_eq!([" frozen", " leader", " follower"].map(count), [1; 3], "{output}");
-    assert_eq!(member_processes(files.path()), []);
+    assert_eq!(member_processes(files.path()), Vec::<char>::new());
 }
 
 /// Runs a shell script under `quorate dev`. Returns its standard output and standard error.

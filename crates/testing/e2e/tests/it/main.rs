@@ -93,3 +93,4 @@ mod traces;
 mod undo;
 mod watches;
 mod wrappers;
+mod rust_client;

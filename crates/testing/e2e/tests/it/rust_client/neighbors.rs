@@ -1,7 +1,7 @@
 //! What the client does to the other clients of a server.
 
-use crate::relay::Relay;
-use crate::world::{Store, soon, until};
+use crate::rust_client::relay::Relay;
+use crate::rust_client::world::{Store, soon, until};
 use rpc_client::pb::etcdserverpb::WatchCreateRequest;
 use etcd_client::WatchOptions;
 use futures::FutureExt;

@@ -7,19 +7,19 @@ macro_rules! on_each_store {
         mod $scenario {
             #[tokio::test]
             async fn quorate() {
-                super::$scenario(crate::world::Store::Quorate).await;
+                super::$scenario(crate::rust_client::world::Store::Quorate).await;
             }
 
             #[prerequisites::needs(etcd)]
             #[tokio::test]
             async fn etcd() {
-                super::$scenario(crate::world::Store::Etcd).await;
+                super::$scenario(crate::rust_client::world::Store::Etcd).await;
             }
 
             #[prerequisites::needs(etcd_3_4)]
             #[tokio::test]
             async fn etcd_3_4() {
-                super::$scenario(crate::world::Store::Etcd34).await;
+                super::$scenario(crate::rust_client::world::Store::Etcd34).await;
             }
         }
     )*};
@@ -37,11 +37,11 @@ mod world;
 
 #[expect(dead_code, reason = "`main` reads its endpoints from the environment")]
 mod balance {
-    include!("../../../../quorate-client/examples/balance.rs");
+    include!("../../../../../quorate-client/examples/balance.rs");
 
     #[tokio::test]
     async fn the_example_reaches_exactly_the_registered_servers() {
-        let (_cluster, client) = crate::world::Store::Quorate.start().await;
-        crate::world::soon(run(&client)).await.unwrap();
+        let (_cluster, client) = crate::rust_client::world::Store::Quorate.start().await;
+        crate::rust_client::world::soon(run(&client)).await.unwrap();
     }
 }

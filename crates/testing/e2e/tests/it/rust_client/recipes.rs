@@ -1,6 +1,6 @@
 //! The recipes on a healthy cluster.
 
-use crate::world::{FOREVER, Store, shown, soon, stored, until};
+use crate::rust_client::world::{FOREVER, Store, shown, soon, stored, until};
 use e2e::Process;
 use etcd_client::{DeleteOptions, Txn, TxnOp};
 use quorate_client::{Client, Error, Event, Options, RegistrationState};

@@ -1,6 +1,6 @@
 //! The recipes during failures.
 
-use crate::world::{Store, shown, soon, stored, until};
+use crate::rust_client::world::{Store, shown, soon, stored, until};
 use e2e::{Cluster, Network, TcpProxy, inside};
 use prerequisites::needs;
 use quorate_client::{Client, Error, Event};

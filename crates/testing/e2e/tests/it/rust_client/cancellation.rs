@@ -1,6 +1,6 @@
 //! Cancels each recipe at each of its await points.
 
-use crate::world::{FOREVER, Store, soon, stored, until};
+use crate::rust_client::world::{FOREVER, Store, soon, stored, until};
 use rpc_client::{Election, Mutex, Session};
 use quorate_client::Client;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! The processes that `quoratectl lock` and `register` run.
 
-use crate::world::{Store, stored, until};
+use crate::rust_client::world::{Store, stored, until};
 use e2e::{Cluster, Process};
 use prerequisites::needs;
 use quorate_client::Cache;

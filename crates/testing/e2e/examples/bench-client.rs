@@ -1,6 +1,6 @@
 //! Measures the Rust client against a server that it starts. `QUORATE_BIN` names the server, which can also be etcd.
 //!
-//!     QUORATE_BIN=… cargo run --release -p client-tests --example bench-client [PART]...
+//!     QUORATE_BIN=… cargo run --release -p e2e --example bench-client [PART]...
 //!
 //! The parts are `caches`, `calls`, `outage`, `handles`, `deposed` and `resume`. If `NGINX` names that program, `handles`
 //! also runs through it. Each result is a line for scripts/charts.

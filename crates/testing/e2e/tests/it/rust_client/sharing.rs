@@ -1,8 +1,8 @@
 //! Many handles of one client, and handles that are used in other ways than a tutorial does.
 
-use crate::faults::restore;
-use crate::relay::Relay;
-use crate::world::{FOREVER, Store, shown, soon, stored, until};
+use crate::rust_client::faults::restore;
+use crate::rust_client::relay::Relay;
+use crate::rust_client::world::{FOREVER, Store, shown, soon, stored, until};
 use e2e::{Cluster, Setup, TcpProxy};
 use etcd_client::{DeleteOptions, Permission};
 use futures::FutureExt;

@@ -1,6 +1,6 @@
 //! `quoratectl register`
 
-use crate::world::{Store, stored, until};
+use crate::rust_client::world::{Store, stored, until};
 use e2e::{Cluster, Process};
 use rustix::process::Signal;
 use std::process::Command;
