@@ -9,7 +9,7 @@ pub use applications::upgrade_applications;
 
 use crate::Build;
 use anyhow::{Result, ensure};
-use differential::{ApiVersion, Setup, Verdict};
+use compare::differential::{ApiVersion, Setup, Verdict};
 use std::sync::Mutex;
 
 /// Number of inputs that run at the same time.
@@ -84,7 +84,7 @@ async fn compare_requests(old: &Build, new: &Build, seeds: u64) -> Result<usize>
     let (mut sent, mut breaks) = (0, 0);
     for seed in 0..seeds {
         let trial = setup
-            .play(&differential::generate(seed, STEPS, setup.dialect))
+            .play(&compare::differential::generate(seed, STEPS, setup.dialect))
             .await?;
         sent += trial.sent.len();
         if let Verdict::Differs(difference) = trial.verdict {

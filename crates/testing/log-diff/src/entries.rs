@@ -3,7 +3,7 @@
 use crate::Replica;
 use state_machine::validate;
 use bytes::Bytes;
-use differential::{ApiVersion, Step, generate};
+use compare::differential::{ApiVersion, Step, generate};
 use state_machine::membership::{Change, ChangeKind, Member};
 use model::pb::authpb::Permission;
 use model::pb::etcdserverpb::request_op::Request as Op;

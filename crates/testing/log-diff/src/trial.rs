@@ -4,7 +4,7 @@ use crate::entries::Draft;
 use crate::{Generator, LogWriter, Replica, buckets, etcd_log};
 use anyhow::Context;
 use snapshot::BboltReader;
-use differential::{ApiVersion, generate, read_script, record};
+use compare::differential::{ApiVersion, generate, read_script, record};
 use model::Revision;
 use model::pb::etcdserverpb as pb;
 use prost::Message;

@@ -1,8 +1,8 @@
 //! Watch streams, with the events of each watcher in order, regardless of how they are divided into responses.
 
-use crate::catalog::method;
-use crate::endpoint::Endpoint;
-use crate::normalize;
+use crate::differential::catalog::method;
+use crate::differential::endpoint::Endpoint;
+use crate::differential::normalize;
 use bytes::Bytes;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCancelRequest, WatchProgressRequest, WatchRequest};

@@ -33,9 +33,9 @@ fn a_terminated_run_leaves_no_servers_and_no_files() {
     let dir = tempfile::tempdir().unwrap();
     let mut run = Command::new(env!("CARGO_BIN_EXE_quorate-diff"))
         .arg("--ours")
-        .arg(crate::histories::ours())
+        .arg(crate::differential::histories::ours())
         .arg("--rival")
-        .arg(crate::histories::rival())
+        .arg(crate::differential::histories::rival())
         .args(["--operations", "1000000", "--pairs", "2", "--dir"])
         .arg(dir.path())
         .stdout(Stdio::null())

@@ -1,6 +1,6 @@
 //! Steps of a history, and their text format.
 
-use crate::catalog::{POOL, method};
+use crate::differential::catalog::{POOL, method};
 use anyhow::{Context, bail};
 use prost::Message;
 use prost_reflect::{DynamicMessage, MethodDescriptor, Value};

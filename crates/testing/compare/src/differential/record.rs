@@ -1,9 +1,9 @@
 //! Playing a history to one server whose files are read afterwards.
 
-use crate::dialect::ApiVersion;
-use crate::process::Server;
-use crate::session::{Outcome, Session};
-use crate::step::Step;
+use crate::differential::dialect::ApiVersion;
+use crate::differential::process::Server;
+use crate::differential::session::{Outcome, Session};
+use crate::differential::step::Step;
 use prost_reflect::DynamicMessage;
 use std::path::Path;
 

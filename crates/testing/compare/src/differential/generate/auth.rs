@@ -1,7 +1,7 @@
 //! Requests for users, roles and permissions.
 
 use super::rng::SeededRng;
-use crate::step::Step;
+use crate::differential::step::Step;
 use model::pb::authpb::{Permission, UserAddOptions};
 use model::pb::etcdserverpb::*;
 

@@ -1,7 +1,7 @@
 //! Watchers.
 
 use super::rng::SeededRng;
-use crate::step::Step;
+use crate::differential::step::Step;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest};
 

@@ -1,7 +1,7 @@
 //! Requests for keys and values.
 
 use super::rng::SeededRng;
-use crate::step::{NOW, Step};
+use crate::differential::step::{NOW, Step};
 use bytes::Bytes;
 use model::pb::etcdserverpb::compare::TargetUnion;
 use model::pb::etcdserverpb::request_op::Request;

@@ -1,8 +1,8 @@
 //! Removes legitimate differences between responses. Everything else is compared, including the IDs of cluster and
 //! member and the Raft term: both servers start with the same name, token and peer URL.
 
-use crate::step::Step;
-use crate::ties;
+use crate::differential::step::Step;
+use crate::differential::ties;
 use prost_reflect::{DynamicMessage, Value};
 
 /// Largest number of seconds between a lease's grant and the request for its time to live.

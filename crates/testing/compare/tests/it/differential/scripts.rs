@@ -1,6 +1,6 @@
 //! Text format of histories.
 
-use differential::{ApiVersion, generate, read_script, write_script};
+use compare::differential::{ApiVersion, generate, read_script, write_script};
 
 /// Fault: a script in a report cannot be played again.
 #[test]

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, anyhow, bail};
 use clap::Parser;
-use differential::{ApiVersion, Setup, Verdict, generate, read_script, shrink, write_script};
+use compare::differential::{ApiVersion, Setup, Verdict, generate, read_script, shrink, write_script};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

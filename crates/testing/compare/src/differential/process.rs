@@ -1,7 +1,7 @@
 //! Server processes: pairs of servers with the same configuration.
 
-use crate::endpoint::Endpoint;
-use crate::step::Step;
+use crate::differential::endpoint::Endpoint;
+use crate::differential::step::Step;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use model::pb::etcdserverpb::{MemberListRequest, PutRequest};

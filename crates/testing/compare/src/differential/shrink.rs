@@ -1,8 +1,8 @@
 //! Reduces a history to the steps that cause a difference.
 
-use crate::compare::Difference;
-use crate::step::Step;
-use crate::trial::{Setup, Verdict};
+use crate::differential::compare::Difference;
+use crate::differential::step::Step;
+use crate::differential::trial::{Setup, Verdict};
 use std::time::Duration;
 
 /// Removes steps as long as the same kind of difference remains, at most for `budget`. `sent` is the history as it was

@@ -7,8 +7,8 @@ mod lease;
 mod rng;
 mod watch;
 
-use crate::dialect::ApiVersion;
-use crate::step::Step;
+use crate::differential::dialect::ApiVersion;
+use crate::differential::step::Step;
 use rng::SeededRng;
 
 /// A generator of related requests.

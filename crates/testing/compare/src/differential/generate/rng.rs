@@ -1,6 +1,6 @@
 //! Random values from small sets of keys, leases and users, so that requests affect the same data.
 
-use crate::step::NOW;
+use crate::differential::step::NOW;
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;

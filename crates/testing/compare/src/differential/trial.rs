@@ -1,10 +1,10 @@
 //! Playing one history to one pair of servers.
 
-use crate::compare::{self, Difference};
-use crate::dialect::ApiVersion;
-use crate::process::Pair;
-use crate::session::Session;
-use crate::step::Step;
+use crate::differential::compare::{self, Difference};
+use crate::differential::dialect::ApiVersion;
+use crate::differential::process::Pair;
+use crate::differential::session::Session;
+use crate::differential::step::Step;
 use std::path::PathBuf;
 use std::time::Duration;
 

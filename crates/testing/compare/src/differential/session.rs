@@ -1,11 +1,11 @@
 //! Playing a history to one server.
 
-use crate::catalog::only_reads;
-use crate::dialect::ApiVersion;
-use crate::endpoint::Endpoint;
-use crate::normalize;
-use crate::step::Step;
-use crate::watch_stream::{WatchStream, WatchTranscript};
+use crate::differential::catalog::only_reads;
+use crate::differential::dialect::ApiVersion;
+use crate::differential::endpoint::Endpoint;
+use crate::differential::normalize;
+use crate::differential::step::Step;
+use crate::differential::watch_stream::{WatchStream, WatchTranscript};
 use bytes::Bytes;
 use futures::future::join_all;
 use prost::Message;

@@ -1,7 +1,7 @@
 //! Differences between etcd 3.7 and the version of the other server.
 
-use crate::step::{NOW, Step};
-use crate::ties;
+use crate::differential::step::{NOW, Step};
+use crate::differential::ties;
 use anyhow::{Context, bail};
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, Value};
 use std::path::Path;

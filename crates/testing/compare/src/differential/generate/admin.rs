@@ -1,7 +1,7 @@
 //! Requests of administrators: members, alarms and maintenance. None of them removes the only member.
 
 use super::rng::SeededRng;
-use crate::step::Step;
+use crate::differential::step::Step;
 use model::pb::etcdserverpb::*;
 
 /// ID of a member that does not exist.

@@ -1,6 +1,6 @@
 //! Random histories against real servers.
 
-use differential::{ApiVersion, Setup, Verdict, generate, shrink, write_script};
+use compare::differential::{ApiVersion, Setup, Verdict, generate, shrink, write_script};
 use prerequisites::needs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};

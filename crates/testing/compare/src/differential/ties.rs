@@ -1,7 +1,7 @@
 //! Sorted ranges in which several keys have the same version, revision or value. etcd's sort is not stable, so the
 //! order of such keys, and which of them a limit cuts off, is unspecified.
 
-use crate::step::Step;
+use crate::differential::step::Step;
 use prost_reflect::{DynamicMessage, Value};
 use std::cmp::Ordering;
 

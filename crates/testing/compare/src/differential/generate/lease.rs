@@ -2,7 +2,7 @@
 //! do not expire them at the same moment.
 
 use super::rng::SeededRng;
-use crate::step::Step;
+use crate::differential::step::Step;
 use model::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
 };

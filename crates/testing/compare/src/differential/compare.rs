@@ -1,8 +1,8 @@
 //! Comparison of the results of two servers.
 
-use crate::session::Outcome;
-use crate::step::Step;
-use crate::watch_stream::WatchTranscript;
+use crate::differential::session::Outcome;
+use crate::differential::step::Step;
+use crate::differential::watch_stream::WatchTranscript;
 use prost_reflect::{DynamicMessage, ReflectMessage as _};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -60,7 +60,7 @@ pub(crate) fn outcomes(ours: &[Outcome], theirs: &[Outcome]) -> Option<usize> {
 /// Returns whether the outcomes differ only in a hash that a compaction stored on one of the servers. After a
 /// compaction to revision 0, etcd stores the hash under that number and returns it as the newest ever after. It also
 /// stores the hash of a compaction to the revision that deleted the last keys. Quorate stores neither. Each server
-/// keeps ten hashes. See this crate's README.md.
+/// keeps ten hashes. See this module's README.md.
 fn is_stored_hash_difference(ours: &Outcome, theirs: &Outcome) -> bool {
     match (ours, theirs) {
         (Outcome::Response(ours), Outcome::Response(theirs)) => {
@@ -165,7 +165,7 @@ impl fmt::Display for Difference {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::POOL;
+    use crate::differential::catalog::POOL;
 
     fn hash(text: &str) -> Outcome {
         let kind = POOL.get_message_by_name("etcdserverpb.HashKVResponse").unwrap();

@@ -1,0 +1,3 @@
+//! Compares Quorate with etcd and with its own releases.
+
+pub mod differential;
