@@ -1,3 +1,4 @@
 //! Compares Quorate with etcd and with its own releases.
 
 pub mod differential;
+pub mod log_diff;

@@ -1,10 +1,10 @@
 //! One comparison: an etcd and our state machine apply the same log.
 
-use crate::entries::Draft;
-use crate::{Generator, LogWriter, Replica, buckets, etcd_log};
+use crate::log_diff::entries::Draft;
+use crate::log_diff::{Generator, LogWriter, Replica, buckets, etcd_log};
 use anyhow::Context;
 use snapshot::BboltReader;
-use compare::differential::{ApiVersion, generate, read_script, record};
+use crate::differential::{ApiVersion, generate, read_script, record};
 use model::Revision;
 use model::pb::etcdserverpb as pb;
 use prost::Message;

@@ -214,7 +214,7 @@ mod tests {
     #[test]
     fn appended_entries_are_read_back() {
         let dir = tempfile::tempdir().unwrap();
-        let etcd = include_bytes!("../../../wal/tests/it/files/etcd-3.7.1.wal");
+        let etcd = include_bytes!("../../../../wal/tests/it/files/etcd-3.7.1.wal");
         let name = "0000000000000000-0000000000000000.wal";
         std::fs::write(dir.path().join(name), etcd).unwrap();
         let before = read(dir.path(), 0).unwrap();

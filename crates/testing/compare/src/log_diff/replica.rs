@@ -1,6 +1,6 @@
 //! Our state machine, fed from an etcd's log.
 
-use crate::etcd_log;
+use crate::log_diff::etcd_log;
 use state_machine::{Client, StateMachine};
 use state_machine::auth::Tokens;
 use bytes::Bytes;

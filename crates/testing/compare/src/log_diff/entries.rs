@@ -1,9 +1,9 @@
 //! Random log entries. All of them are valid: an etcd stops at an entry that it cannot apply.
 
-use crate::Replica;
+use crate::log_diff::Replica;
 use state_machine::validate;
 use bytes::Bytes;
-use compare::differential::{ApiVersion, Step, generate};
+use crate::differential::{ApiVersion, Step, generate};
 use state_machine::membership::{Change, ChangeKind, Member};
 use model::pb::authpb::Permission;
 use model::pb::etcdserverpb::request_op::Request as Op;

@@ -9,8 +9,8 @@
 //! that causes it. It needs etcd 3.7, and with `--steps`, etcd first serves a random history of requests.
 //!
 //! ```sh
-//! cargo run -p log-diff -- --rival /path/to/etcd --total 1000000 --dir /dev/shm
-//! cargo run -p log-diff -- --rival /path/to/etcd --seed 7 --total 1      # repeats one seed
+//! cargo run -p compare --bin quorate-log-diff -- --rival /path/to/etcd --total 1000000 --dir /dev/shm
+//! cargo run -p compare --bin quorate-log-diff -- --rival /path/to/etcd --seed 7 --total 1      # repeats one seed
 //! ```
 //!
 //! Wherever Quorate behaves differently, it does so before anything is written to the log. For example, it revokes an old

@@ -1,7 +1,7 @@
 //! Applies the log of an etcd with our state machine until the stored rows differ or enough entries were compared.
 
 use clap::Parser;
-use log_diff::{Outcome, Setup};
+use compare::log_diff::{Outcome, Setup};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
