@@ -8,7 +8,7 @@
 //! accept what it accepted, unless that admits a client that the operator has not chosen to trust.
 //!
 //! This crate decides what is checked. The cryptography is that of ring or AWS-LC, and of RustCrypto where ring lacks an
-//! algorithm or a key size. It reads neither files nor the clock. `crates/testing/start-diff` compares it with etcd.
+//! algorithm or a key size. It reads neither files nor the clock. `crates/testing/compare/src/start_diff` compares it with etcd.
 
 mod certificate;
 mod chain;

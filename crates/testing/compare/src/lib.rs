@@ -2,3 +2,4 @@
 
 pub mod differential;
 pub mod log_diff;
+pub mod start_diff;

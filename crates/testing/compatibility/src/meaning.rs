@@ -20,11 +20,11 @@ const STEPS: usize = 250;
 /// Runs all comparisons, with `seeds` random inputs of each kind beside the fixed ones. Prints the differences.
 pub async fn compare(old: &Build, new: &Build, seeds: u64) -> Result<()> {
     ensure!(old.ctl.is_file(), "{} is missing", old.ctl.display());
-    let mut inputs = start_diff::settings::single(false);
-    inputs.extend((0..seeds).map(start_diff::settings::random));
+    let mut inputs = compare::start_diff::settings::single(false);
+    inputs.extend((0..seeds).map(compare::start_diff::settings::random));
     let mut breaks = count_breaks("settings", &inputs, |input| settings::compare(input, old, new));
-    let mut cases = start_diff::certificates::single();
-    cases.extend((0..seeds).map(start_diff::certificates::random));
+    let mut cases = compare::start_diff::certificates::single();
+    cases.extend((0..seeds).map(compare::start_diff::certificates::random));
     breaks += count_breaks("certificates", &cases, |case| {
         certificates::compare(case, old, new)
     });

@@ -2,7 +2,7 @@
 
 use super::Finding;
 use crate::Build;
-use start_diff::{Case, Product, observe};
+use compare::start_diff::{Case, Product, observe};
 
 /// Variations with which a release admitted clients that the operator does not trust.
 const CORRECTIONS: &[(&str, &str)] = &[

@@ -2,7 +2,7 @@
 
 use super::Finding;
 use crate::Build;
-use start_diff::settings::{Input, observe_upgrade};
+use compare::start_diff::settings::{Input, observe_upgrade};
 
 /// Part of an input that the new version refuses on purpose, and the reason.
 const REFUSED: &[(&str, &str)] = &[

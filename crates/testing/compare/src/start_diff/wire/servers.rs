@@ -2,8 +2,8 @@
 
 use super::http1::Http1;
 use super::link::{Link, Route};
-use crate::member::spawn;
-use crate::{certificates, probe};
+use crate::start_diff::member::spawn;
+use crate::start_diff::{certificates, probe};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;

@@ -1,8 +1,8 @@
 //! A connection to one of the servers.
 
 use super::Servers;
-use crate::probe::default_provider;
-use crate::probe::{AcceptAll, with_timeout};
+use crate::start_diff::probe::default_provider;
+use crate::start_diff::probe::{AcceptAll, with_timeout};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};

@@ -4,7 +4,7 @@ mod check;
 mod settings;
 mod wire;
 
-use start_diff::{Case, Product, certificates, observe};
+use compare::start_diff::{Case, Product, certificates, observe};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;

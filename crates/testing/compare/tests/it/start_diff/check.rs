@@ -1,7 +1,7 @@
 //! `quorate check` with certificates and data directories.
 
-use crate::quorate;
-use start_diff::{Case, certificates};
+use crate::start_diff::quorate;
+use compare::start_diff::{Case, certificates};
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::TcpListener;

@@ -1,7 +1,7 @@
 //! Raw bytes. With `QUORATE_SEEDS`, the cases with idle connections run too.
 
-use crate::{etcd_minor, quorate, variable};
-use start_diff::wire::{Case, Servers, cases};
+use crate::start_diff::{etcd_minor, quorate, variable};
+use compare::start_diff::wire::{Case, Servers, cases};
 
 /// Fault: a client that works with etcd sends something that Quorate rejects, or cannot read its response.
 #[prerequisites::needs(etcd)]

@@ -1,7 +1,7 @@
 //! Files, flags, variables and URLs. With `QUORATE_SEEDS`, every variation also runs in every medium.
 
-use crate::{etcd_minor, quorate, variable};
-use start_diff::settings::{compare, random, single};
+use crate::start_diff::{etcd_minor, quorate, variable};
+use ::compare::start_diff::settings::{compare, random, single};
 use std::sync::Mutex;
 
 /// Fault: a setting has another effect than in etcd, or `quorate check` misjudges it.

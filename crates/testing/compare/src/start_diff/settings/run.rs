@@ -2,7 +2,7 @@
 
 use super::view::{self, Ports, View};
 use super::{Expect, Input, Medium};
-use crate::member::spawn;
+use crate::start_diff::member::spawn;
 use std::path::Path;
 use tempfile::TempDir;
 use test_support::process::{ReservedPort, Signal, reserve_port_on_all_addresses};

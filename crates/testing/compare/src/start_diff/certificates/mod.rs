@@ -4,7 +4,7 @@ mod encode;
 mod tolerated;
 mod variations;
 
-use crate::{Case, Identity};
+use crate::start_diff::{Case, Identity};
 use encode::{Template, pem, sequence};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;

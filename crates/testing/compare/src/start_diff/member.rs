@@ -1,6 +1,6 @@
 //! Runs one case with one product.
 
-use crate::{Case, Outcome, probe};
+use crate::start_diff::{Case, Outcome, probe};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -7,9 +7,9 @@
 //!
 //! | Test | Input to both programs | What is compared |
 //! | --- | --- | --- |
-//! | `cargo test -p start-diff settings` | YAML files, flags, environment variables and URLs | Whether the servers start, and their IDs, limits, addresses and logs. `quorate check` must predict each result |
-//! | `cargo test -p start-diff certificates` | Certificates, keys and CAs | Which connections succeed. Given a flaw that it tolerates, Quorate must behave as etcd does without that flaw |
-//! | `cargo test -p start-diff wire` | Raw ClientHellos and HTTP/1, JSON, HTTP/2 and WebSocket frames, sent to a member and a gRPC proxy | Whether the request succeeds, and what it returns. If etcd is older than 3.7, only Quorate has to produce the expected result |
+//! | `cargo test -p compare settings` | YAML files, flags, environment variables and URLs | Whether the servers start, and their IDs, limits, addresses and logs. `quorate check` must predict each result |
+//! | `cargo test -p compare certificates` | Certificates, keys and CAs | Which connections succeed. Given a flaw that it tolerates, Quorate must behave as etcd does without that flaw |
+//! | `cargo test -p compare wire` | Raw ClientHellos and HTTP/1, JSON, HTTP/2 and WebSocket frames, sent to a member and a gRPC proxy | Whether the request succeeds, and what it returns. If etcd is older than 3.7, only Quorate has to produce the expected result |
 //!
 //! Set `ETCD_BIN` to the etcd binary, and `QUORATE_SEEDS=0..60` to add random combinations. docs/etcd/differences.md lists the
 //! allowed differences, and `settings/variations.rs` lists the inputs that only Quorate accepts.

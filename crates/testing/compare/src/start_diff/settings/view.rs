@@ -1,6 +1,6 @@
 //! The effects of a member's settings that can be seen from outside.
 
-use crate::probe::with_timeout;
+use crate::start_diff::probe::with_timeout;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;

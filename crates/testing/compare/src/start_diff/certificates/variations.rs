@@ -8,7 +8,7 @@ type Variation<T> = (&'static str, fn(&mut T));
 macro_rules! key {
     ($name:literal) => {
         (concat!("key ", $name), |it| {
-            it.key = Key::File(include_str!(concat!("../../keys/", $name, ".pem")))
+            it.key = Key::File(include_str!(concat!("../../../keys/", $name, ".pem")))
         })
     };
 }
