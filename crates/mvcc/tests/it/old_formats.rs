@@ -1,4 +1,4 @@
-//! Stores that earlier versions have written. The crate `compatibility` also opens their real data directories.
+//! Stores that earlier versions have written. The module `compare::compatibility` also opens their real data directories.
 
 use crate::model::Event;
 use crate::support::{Fixture, OPTIONS};

@@ -3,3 +3,4 @@
 pub mod differential;
 pub mod log_diff;
 pub mod start_diff;
+pub mod compatibility;

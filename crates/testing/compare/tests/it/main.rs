@@ -2,3 +2,4 @@
 
 mod differential;
 mod start_diff;
+mod compatibility;
