@@ -16,7 +16,7 @@ use crate::data_dir::new_member::{RESTORED_FROM, source_members};
 use crate::files::blocking::blocking;
 use crate::files::{self, Disk, Layout};
 use crate::founding::{self, Quorum, Record, Stage};
-use crate::history::{
+use crate::divergence::{
     self, Absences, Conflict, Gate, Guard, History, Origin, Profile, Promotion, Rivals, Superseded,
     listed_digest, token_digest,
 };
@@ -397,7 +397,7 @@ pub(crate) fn yield_to(
             urls,
             rivals: Some(rivals),
         };
-        if let Err(error) = history::store(disk, &layout.superseded(), &superseded) {
+        if let Err(error) = divergence::store(disk, &layout.superseded(), &superseded) {
             message = format!(
                 "{message}. Do not start it before that, because this could not be recorded: {error}"
             );

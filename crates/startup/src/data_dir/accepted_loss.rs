@@ -3,7 +3,7 @@
 //! The log continues at a lower index after a loss. A flag that is left in the settings would otherwise cover the next one.
 
 use crate::files::{Disk, Result};
-use crate::history::{load, store};
+use crate::divergence::{load, store};
 use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};

@@ -15,7 +15,7 @@ use crate::bugs::DataDirBug;
 use crate::data_dir::log::membership_change;
 use crate::files::Result;
 use crate::files::error::fail;
-use crate::history::unnamed;
+use crate::divergence::unnamed;
 use state_machine::membership::{Change, Cluster, Member, Version};
 use model::{LogIndex, MemberId, Request};
 use raft_engine::Configuration;

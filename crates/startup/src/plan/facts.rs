@@ -4,7 +4,7 @@ use super::Step;
 use super::hints::has_default_flags;
 use crate::data_dir::NewMember;
 use crate::founding::Record;
-use crate::history::{
+use crate::divergence::{
     Absences, Founders, History, Kept, Objection, Profile, Promotion, RoundTrip, Superseded, examine,
     token_digest,
 };

@@ -6,7 +6,7 @@
 
 use super::{Entry, Step, Stored};
 use crate::files::error::REJOIN;
-use crate::history::{Profile, overlap, refuses_force};
+use crate::divergence::{Profile, overlap, refuses_force};
 use crate::{Refusal, Settings};
 use state_machine::membership::Member;
 use support::seeded_bugs::seeded_bug;

@@ -6,7 +6,7 @@
 use super::{Entry, Facts, Step};
 use crate::Refusal;
 use crate::data_dir::NewMember;
-use crate::history::overlap;
+use crate::divergence::overlap;
 use crate::{Answer, Initial, Restored, Settings, StartBug};
 use state_machine::membership::{Cluster, Member, member_id};
 use model::ClusterId;

@@ -5,7 +5,7 @@ use super::{Empty, Entry, Facts, HELD_BACK, Step, replica};
 use crate::Refusal;
 use crate::data_dir::NewMember;
 use crate::founding::{Candidate, EMPTY_REVISION, Seeds, Stage};
-use crate::history::{Origin, Profile, overlap, token_digest};
+use crate::divergence::{Origin, Profile, overlap, token_digest};
 use crate::{Initial, Settings, StartBug};
 use state_machine::membership::{Cluster, Member};
 use model::{ClusterId, MemberId};

@@ -2,7 +2,7 @@
 
 use super::Step;
 use crate::Refusal;
-use crate::history::Profile;
+use crate::divergence::Profile;
 use crate::{NewReplica, Settings};
 use state_machine::membership::Member;
 

@@ -1,7 +1,7 @@
 //! The result of a decision.
 
 use crate::data_dir::NewMember;
-use crate::history::{Conflict, Origin, Profile};
+use crate::divergence::{Conflict, Origin, Profile};
 use crate::{NewReplica, Refusal};
 use model::MemberId;
 use std::collections::BTreeSet;

@@ -4,8 +4,8 @@ use super::force::{self, FORCE_AGAIN, Force};
 use super::{Entry, Facts, Step, Stored};
 use crate::Refusal;
 use crate::files::error::REJOIN;
-use crate::history::promotion::can_follow;
-use crate::history::{Conflict, Profile, judge, keep_command};
+use crate::divergence::promotion::can_follow;
+use crate::divergence::{Conflict, Profile, judge, keep_command};
 use crate::{Answer, Settings};
 use state_machine::membership::Member;
 

@@ -3,7 +3,7 @@
 use super::hints::HintBug;
 use super::*;
 use crate::founding::{FoundingId, Record, Start};
-use crate::history::{History, Profile};
+use crate::divergence::{History, Profile};
 use crate::{Answer, Caller, Initial, Restored};
 use state_machine::membership::{Cluster, InitialCluster, Member};
 use model::ClusterId;
@@ -175,7 +175,7 @@ fn only_a_cluster_that_serves_at_its_address_keeps_another_one_from_being_founde
         list.extend(members(&format!("{name}=http://a:1"), name));
         let mut old = Profile::of_files(record, &history, 4, &[url("b")]);
         let details = old.details.as_mut().unwrap();
-        (details.has_leader, details.token) = (has_leader, Some(crate::history::token_digest(token)));
+        (details.has_leader, details.token) = (has_leader, Some(crate::divergence::token_digest(token)));
         let (settings, mut facts) = empty_member("a=http://a:1");
         facts.advance(facts.elapsed, Vec::from_iter(old.caller()), &settings);
         facts.answers.insert(url("b"), Answer::Running(Box::new(old)));
@@ -352,7 +352,7 @@ fn founds_during_replacement(own_token: &str, token: &str, events: u32) -> bool 
             .extend(members("a=http://a:1", "a").into_iter().filter(|_| is_listed));
         let mut other = Profile::of_files(record, &history, 4, &[url("b")]);
         let details = other.details.as_mut().unwrap();
-        (details.has_leader, details.token) = (has_leader, Some(crate::history::token_digest(token)));
+        (details.has_leader, details.token) = (has_leader, Some(crate::divergence::token_digest(token)));
         facts.answers.clear();
         facts.elapsed += Duration::from_secs(1);
         loop {
@@ -410,7 +410,7 @@ support::seeded_bugs::test_detection!(
 /// Fault: empty machines wait for ever beside a member that was restored alone, or one wrong URL leads into another cluster.
 #[test]
 fn empty_members_join_a_member_that_was_restored_alone() {
-    use crate::history::{Origin, token_digest};
+    use crate::divergence::{Origin, token_digest};
     let asks_to_join = |origin, flags: &str, token: &str| {
         let (mut settings, facts) = empty_member(THREE);
         settings.target_voters = Some(3);

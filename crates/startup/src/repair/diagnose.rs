@@ -1,7 +1,7 @@
 //! Finds the damage that keeps a member from starting.
 
 use crate::StartBug;
-use crate::history::History;
+use crate::divergence::History;
 use crate::repair::error::At;
 use crate::repair::{Damage, Error, MemberFiles, Part, Result};
 use state_machine::ConsistentIndex;

@@ -1,6 +1,6 @@
 //! Carries out the phases of a repair.
 
-use crate::history::History;
+use crate::divergence::History;
 use crate::repair::decide::{Alignment, align, state_after_loss};
 use crate::repair::diagnose::{read_log, read_store};
 use crate::repair::error::At;

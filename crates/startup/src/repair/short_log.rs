@@ -3,7 +3,7 @@
 //! A repair of the log needs a quorum, and a cluster of such copies has none. The store has only committed entries, so the log
 //! can begin again after it. That log counts as one that has lost its end, which restricts the member's votes.
 
-use crate::history::History;
+use crate::divergence::History;
 use crate::repair::decide::{Alignment, align};
 use crate::repair::diagnose::{is_ahead, last_entry, read_log, read_store};
 use crate::repair::error::At;

@@ -6,7 +6,7 @@ use crate::files::disk::open_existing;
 use crate::files::error::{At, REJOIN, fail, unreadable_log};
 use crate::files::{Disk, Error, Layout, Result};
 use crate::founding::{self, FoundingId, Record, Stage, Start};
-use crate::history::{
+use crate::divergence::{
     Descent, History, Kept, Origin, Profile, Promotion, Superseded, load, load_hints, overlap, unnamed,
 };
 use crate::plan::{Directory, Empty, Entry, Stored};

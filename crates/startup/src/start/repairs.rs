@@ -9,7 +9,7 @@ use super::directory;
 use crate::data_dir::{Identity, StoreOpener};
 use crate::files::blocking::blocking;
 use crate::founding::{self, Record};
-use crate::history::History;
+use crate::divergence::History;
 use crate::repair::{self, Damage, MemberFiles, Part, Repair, ShortLog};
 use crate::{Activity, Answer, Cause, Environment, Error, Fault, Fetched, Network, Settings, StartBug};
 use futures::future::join_all;

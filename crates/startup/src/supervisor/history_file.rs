@@ -4,7 +4,7 @@
 use super::{Supervisor, is_full};
 use crate::Error;
 use crate::files::blocking::blocking;
-use crate::history::History;
+use crate::divergence::History;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::warn;

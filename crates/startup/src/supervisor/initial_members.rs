@@ -9,7 +9,7 @@
 
 use crate::Settings;
 use crate::founding::Quorum;
-use crate::history::{History, Origin, overlap};
+use crate::divergence::{History, Origin, overlap};
 use state_machine::membership::Cluster;
 use support::seeded_bugs::seeded_bug;
 use support::Unsafe;

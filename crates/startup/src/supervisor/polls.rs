@@ -3,7 +3,7 @@
 use super::{Supervisor, TICK};
 use crate::files::blocking::yield_after_blocking;
 use crate::founding::Stage;
-use crate::history::{Guard, Profile, Target};
+use crate::divergence::{Guard, Profile, Target};
 use crate::{Answer, Node};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;

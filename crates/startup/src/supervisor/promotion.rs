@@ -8,8 +8,8 @@
 use super::{Supervisor, TICK};
 use crate::files::blocking::blocking;
 use crate::founding::FoundingId;
-use crate::history::promotion::has_quorum;
-use crate::history::{Profile, Promotion, overlap};
+use crate::divergence::promotion::has_quorum;
+use crate::divergence::{Profile, Promotion, overlap};
 use crate::{Answer, Error, Node};
 use futures::future::{BoxFuture, join_all};
 use state_machine::membership::Member;

@@ -2,7 +2,7 @@
 
 use super::Supervisor;
 use crate::files::blocking::{blocking, yield_after_blocking};
-use crate::history::{self, Absences, Guard, Kept, Problem, Rivals};
+use crate::divergence::{self, Absences, Guard, Kept, Problem, Rivals};
 use crate::{Node, StartBug};
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -130,7 +130,7 @@ impl Supervisor {
     /// Writes or removes a file. The member can serve without it, but an outdated one would be false evidence.
     fn replace(&self, path: &Path, value: Option<impl Serialize>) {
         let result = blocking(
-            || match value.map(|value| history::store(&self.disk, path, &value)) {
+            || match value.map(|value| divergence::store(&self.disk, path, &value)) {
                 Some(Ok(())) => Ok(()),
                 Some(failed) => self.disk.remove_file(path).and(failed),
                 None => self.disk.remove_file(path),

@@ -1,7 +1,7 @@
 //! The addresses that a running member asks, and how.
 
 use super::Guard;
-use crate::history::{overlap, unnamed};
+use crate::divergence::{overlap, unnamed};
 use state_machine::membership::Member;
 use model::MemberId;
 

@@ -158,7 +158,7 @@ pub(crate) fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<Option<T>>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Superseded;
+    use crate::divergence::Superseded;
 
     /// Later versions must read this text.
     const STORED: &str = r#"{"directory":7,"origin":"forced","has_served":true,"had_force_flag":true,"lineage":{"head":9,"founding":"000000000000000100000000000000ff","ancestors":[{"founding":null,"index":5}],"base":null,"terms":[{"term":2,"first":4,"last":9,"is_whole":true,"command":[5,77]}],"checksums":{}},"members":[{"id":1,"peerURLs":["http://a:1"]}],"former":[],"forced_at":[],"size_before_force":3}"#;

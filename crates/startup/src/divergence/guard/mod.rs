@@ -483,7 +483,7 @@ fn founder_view(view: &NodeView) -> View {
 mod tests {
     use super::*;
     use crate::founding::{FoundingId, Record, Start};
-    use crate::history::unnamed;
+    use crate::divergence::unnamed;
     use state_machine::membership::Cluster;
     use model::ClusterId;
 

@@ -203,7 +203,7 @@ impl Absences {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::unnamed;
+    use crate::divergence::unnamed;
 
     /// Returns the record after one observation a second: `c` complete, `w` working without the member, `n` without a
     /// leader, and `.` killed.
