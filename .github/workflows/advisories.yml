@@ -18,4 +18,4 @@ jobs:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
           persist-credentials: false
-      - run: scripts/advisories
+      - run: scripts/checks/advisories

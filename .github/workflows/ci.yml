@@ -78,7 +78,7 @@ jobs:
           scripts/cluster
           scripts/test
           scripts/cluster stop
-      - run: scripts/test-examples
+      - run: scripts/checks/examples
 
   # Without any script, which could install or set something that plain cargo lacks.
   cargo-test:
@@ -108,7 +108,7 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           rust: pinned
-      - run: scripts/test-aws-lc
+      - run: scripts/checks/aws-lc
 
   semver:
     runs-on: ubuntu-24.04
@@ -129,10 +129,10 @@ jobs:
         env:
           BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
         run: |
-          paths=(proto crates Cargo.toml Cargo.lock scripts/semver config/lint/rust-version ':!crates/testing' ':!*/tests/*')
+          paths=(proto crates Cargo.toml Cargo.lock scripts/checks/semver config/lint/rust-version ':!crates/testing' ':!*/tests/*')
           # The clone has no commit BASE after a first or a forced push.
           if [ "$GITHUB_REF_TYPE" = tag ] || ! git diff --quiet "$BASE" -- "${paths[@]}" 2>/dev/null; then
-            scripts/semver
+            scripts/checks/semver
           fi
 
   # The server runs only on Linux, but its tools also run on the laptops of operators.

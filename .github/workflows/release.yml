@@ -60,9 +60,9 @@ jobs:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
           persist-credentials: false
-          # scripts/semver needs the previous release.
+          # scripts/checks/semver needs the previous release.
           fetch-depth: 0
-      # scripts/release calls scripts/semver, which needs the pinned rustdoc.
+      # scripts/release calls scripts/checks/semver, which needs the pinned rustdoc.
       - uses: ./.github/actions/setup
         with:
           rust: pinned
@@ -93,13 +93,13 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/free-disk
       - run: scripts/image --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
-      - run: scripts/test-image
+      - run: scripts/checks/image
       - name: Build and test the images that replace etcd's and Bitnami's
         run: |
           for target in etcd etcd-bitnami; do
             scripts/image --target "$target" --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
             docker run --rm "quorate-$target:local" etcd --version | grep -Fx "etcd Version: $COMPATIBLE_VERSION"
-            scripts/test-image --target "$target"
+            scripts/checks/image --target "$target"
           done
       - run: docker save --output image-${{ matrix.arch }}.tar quorate:local quorate-etcd:local quorate-etcd-bitnami:local
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
@@ -126,7 +126,7 @@ jobs:
       - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
         with:
           python-version-file: .python-version
-      # Without these tools, scripts/test-chart would skip its checks.
+      # Without these tools, scripts/checks/chart would skip its checks.
       - name: Install the tools
         run: |
           sudo apt-get update
@@ -141,7 +141,7 @@ jobs:
         run: |
           mkdir "$RUNNER_TEMP/binaries"
           tar --extract --file dist/quorate-*-linux-amd64.tar.gz --strip-components 1 --directory "$RUNNER_TEMP/binaries"
-          scripts/test-chart "$RUNNER_TEMP/binaries"
+          scripts/checks/chart "$RUNNER_TEMP/binaries"
 
   draft:
     needs: [version, tests, packages, image, chart]

@@ -18,7 +18,7 @@ runs:
         *) version=$RUST ;;
         esac
         rustup toolchain install "$version" --no-self-update --profile minimal --component clippy,rustfmt
-        # A directory override would miss the copies in which .ci/run and scripts/semver build.
+        # A directory override would miss the copies in which .ci/run and scripts/checks/semver build.
         rustup default "$version"
     - uses: actions/setup-go@4dc6199c7b1a012772edbd06daecab0f50c9053c # v6.1.0
       with:

@@ -3,7 +3,7 @@
 //!     QUORATE_BIN=… cargo run --release -p e2e --example bench-client [PART]...
 //!
 //! The parts are `caches`, `calls`, `outage`, `handles`, `deposed` and `resume`. If `NGINX` names that program, `handles`
-//! also runs through it. Each result is a line for scripts/charts.
+//! also runs through it. Each result is a line for scripts/bench/charts.
 
 use e2e::{Cluster, Process, reserve_port};
 use etcd_client::{DeleteOptions, Txn, TxnOp};

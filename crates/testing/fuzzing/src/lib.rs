@@ -8,7 +8,7 @@
 //! hash.
 //!
 //! Each target starts with seeds from Quorate's own encoders. `scripts/test --all` mutates them briefly. For a longer run,
-//! use `FUZZ_SECONDS=N QUORATE_SEEDS=M cargo test -p fuzzing`. `scripts/fuzz [TARGET] [SECONDS]` uses libFuzzer with
+//! use `FUZZ_SECONDS=N QUORATE_SEEDS=M cargo test -p fuzzing`. `scripts/checks/fuzz [TARGET] [SECONDS]` uses libFuzzer with
 //! coverage guidance and overflow checks.
 
 mod continuous_backup;

@@ -1,7 +1,7 @@
 //! Runs each test in its own process with a timeout, and records how long it took. No test is retried.
 //!
 //! cargo-nextest does the same, but compiling it would be a large part of a newcomer's first `scripts/test`. The output
-//! has the format of `cargo test`, so that `scripts/test-summary` can add it to that of the doctests.
+//! has the format of `cargo test`, so that `scripts/lib/test-summary` can add it to that of the doctests.
 
 mod listing;
 mod report;

@@ -1,4 +1,4 @@
-//! Short runs with fixed seeds. `scripts/soak` runs new ones.
+//! Short runs with fixed seeds. `scripts/checks/soak` runs new ones.
 
 use prerequisites::needs;
 use std::os::unix::fs::PermissionsExt;
@@ -66,7 +66,7 @@ fn distant_replicas_cause_no_violation() {
     );
 }
 
-/// Leaves out the checks that depend on the speed of the machine. The other tests and `scripts/soak` have them.
+/// Leaves out the checks that depend on the speed of the machine. The other tests and `scripts/checks/soak` have them.
 const POWER_CUTS: &str = "--at-once=1 --fault-millis=100 --round-trip-millis=0 --heal-seconds=90 \
                           --ignore=availability,read-delay,leases,verdicts";
 

@@ -8,5 +8,5 @@ ln -s "$PWD"/bin/* .cache/quorate/target/quick
 # The reader's clone.
 mkdir quorate
 cp -r "$REPOSITORY"/{scripts,config} quorate
-echo 'prepare_build() { :; }; run_cargo() { :; }' >>quorate/scripts/prepare
+echo 'prepare_build() { :; }; run_cargo() { :; }' >>quorate/scripts/lib/prepare
 cd quorate || exit

@@ -1,4 +1,4 @@
-//! The server's part in the images and the chart. `scripts/test-image` and `scripts/test-chart` test it in real containers.
+//! The server's part in the images and the chart. `scripts/checks/image` and `scripts/checks/chart` test it in real containers.
 
 use e2e::{binary, server_binary};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! A small version of the fleet in `scripts/bench-fleet`.
+//! A small version of the fleet in `scripts/bench/fleet`.
 
 use prerequisites::needs;
 use std::process::Command;

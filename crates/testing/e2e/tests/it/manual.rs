@@ -465,7 +465,7 @@ fn a_description_is_applied_through_mistakes_and_failures() {
     rehearse_with(&["common", "procedures", "hosts", "workstation", "apply"], "");
 }
 
-/// `scripts/soak` runs them on a cluster that the last release has set up.
+/// `scripts/checks/soak` runs them on a cluster that the last release has set up.
 #[prerequisites::needs(namespaces, "setpriv", "jq")]
 #[test]
 fn the_procedures_work_one_after_the_other_on_three_hosts() {

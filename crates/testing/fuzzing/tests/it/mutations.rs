@@ -1,5 +1,5 @@
 //! Runs mutations of the seeds for `FUZZ_SECONDS` (0.3 seconds by default), beginning with `QUORATE_SEEDS`. An input that
-//! causes a panic is written to the directory for temporary files, and can be passed to `scripts/fuzz` as well.
+//! causes a panic is written to the directory for temporary files, and can be passed to `scripts/checks/fuzz` as well.
 
 use fuzzing::{Mutator, TARGETS, target};
 use std::panic::{self, AssertUnwindSafe};

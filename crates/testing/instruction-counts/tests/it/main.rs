@@ -1,6 +1,6 @@
 //! Compares the instructions of each operation with a ceiling. The count of callgrind is nearly the same on every run
 //! and machine, so a slower hot path is found without a clock. The ceilings apply to the optimization level that
-//! `scripts/prepare` sets.
+//! `scripts/lib/prepare` sets.
 
 use prerequisites::needs;
 use std::collections::BTreeMap;

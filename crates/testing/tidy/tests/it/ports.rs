@@ -5,8 +5,8 @@ const ISOLATED: &[&str] = &[
     "config/helm/",
     "config/image/",
     "docker-compose.yml",
-    "scripts/test-chart",
-    "scripts/test-image",
+    "scripts/checks/chart",
+    "scripts/checks/image",
 ];
 
 fn is_loopback(address: &str) -> bool {

@@ -26,7 +26,7 @@ fn bash(cache: &Path, script: &str) -> (bool, String) {
 fn install(manager: &str, user: u32, status: u8, packages: &str) -> (bool, String) {
     let cache = tempfile::tempdir().unwrap();
     let script = format!(
-        r#". scripts/prepare
+        r#". scripts/lib/prepare
         command() {{ [ "$2" = {manager} ]; }}
         id() {{ echo {user}; }}
         env() {{ echo "${{*:2}}"; return {status}; }}
@@ -102,7 +102,7 @@ fn only_a_new_installation_of_the_package_compacts_when_full() {
 #[test]
 fn other_systems_are_sent_to_the_client() {
     let cache = tempfile::tempdir().unwrap();
-    let (success, text) = bash(cache.path(), "uname() { echo Darwin; }; . scripts/prepare");
+    let (success, text) = bash(cache.path(), "uname() { echo Darwin; }; . scripts/lib/prepare");
     assert!(!success && text.contains("--path crates/ctl"), "{text}");
 }
 
@@ -140,7 +140,7 @@ fn summary_adds_up_all_test_binaries() {
                Running tests/b.rs (b)\nrunning 9 tests\n   \
                Doc-tests c\nrunning 5 tests\ntest result: ok. 5 passed; 0 failed; 0 ignored; 0 measured\n";
     std::fs::write(cache.path().join("log"), log).unwrap();
-    let (success, text) = bash(cache.path(), "scripts/test-summary $QUORATE_CACHE/log");
+    let (success, text) = bash(cache.path(), "scripts/lib/test-summary $QUORATE_CACHE/log");
     assert!(!success);
     assert_eq!(
         text,
@@ -223,7 +223,7 @@ fn a_current_protoc_is_accepted_where_none_is_bundled() {
             r#"uname() {{ echo Darwin arm64; }}
             [ -z "{installed}" ] || protoc() {{ echo libprotoc {installed}; }}
             PATH=$QUORATE_CACHE
-            . scripts/protoc {arguments}"#
+            . scripts/lib/protoc {arguments}"#
         );
         bash(cache.path(), &script)
     };
@@ -239,7 +239,7 @@ fn advisories_fail_without_their_list() {
     let cache = tempfile::tempdir().unwrap();
     let (success, text) = bash(
         cache.path(),
-        "cp -r scripts $QUORATE_CACHE && $QUORATE_CACHE/scripts/advisories",
+        "cp -r scripts $QUORATE_CACHE && $QUORATE_CACHE/scripts/checks/advisories",
     );
     assert!(!success && text.contains("advisories.tsv is missing"), "{text}");
 }
@@ -289,13 +289,13 @@ fn a_tool_that_is_too_old_is_named() {
         ),
         ("rustc", "rustc 1.99.0", "prepare_rust", "Rust 1.99.0 is too old"),
     ] {
-        let script = format!(". scripts/prepare; {tool}() {{ echo {output}; }}; {check}");
+        let script = format!(". scripts/lib/prepare; {tool}() {{ echo {output}; }}; {check}");
         let (success, text) = bash(cache.path(), &script);
         assert!(!success && text.contains(complaint), "{text}");
     }
     let (success, text) = bash(
         cache.path(),
-        ". scripts/prepare; go() { echo go1.100.1; }; need_go",
+        ". scripts/lib/prepare; go() { echo go1.100.1; }; need_go",
     );
     assert!(success, "{text}");
 }

@@ -146,7 +146,7 @@ const FORMATS: &[(&str, &str)] = &[
     ("with --document", "document/src/options.rs"),
     // It flattens a file whose refusal names this flag.
     ("Add --flatten", "document/src/options.rs"),
-    // scripts/long-run waits for these.
+    // scripts/checks/long-run waits for these.
     ("found corrupt files", "startup/src/start/repairs.rs"),
     ("repaired this member", "startup/src/start/repairs.rs"),
 ];

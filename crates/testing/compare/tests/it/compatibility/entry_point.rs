@@ -1,4 +1,4 @@
-//! The entry point of the image finds the data of every earlier image. scripts/test-image tests the image itself.
+//! The entry point of the image finds the data of every earlier image. scripts/checks/image tests the image itself.
 //!
 //! The script runs on a temporary directory in place of /var/lib, with programs that print how they were called. Only its
 //! question about the settings goes to the real server.

@@ -13,7 +13,7 @@ fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
 }
 
-/// Keeps scripts/rolling-upgrade working. That runs the same steps with two different builds.
+/// Keeps scripts/checks/rolling-upgrade working. That runs the same steps with two different builds.
 #[tokio::test(flavor = "multi_thread")]
 async fn rolling_upgrade_to_the_same_build() {
     let build = Build::current();
@@ -22,7 +22,7 @@ async fn rolling_upgrade_to_the_same_build() {
         .unwrap();
 }
 
-/// `scripts/compare-release` runs the same uses with a release as the first build.
+/// `scripts/checks/compare-release` runs the same uses with a release as the first build.
 #[tokio::test(flavor = "multi_thread")]
 async fn applications_work_after_a_restart_with_the_same_build() {
     let build = Build::current();

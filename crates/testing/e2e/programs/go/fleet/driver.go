@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 )
 
-// scripts/bench-fleet installs the libraries, and sets CLASSPATH, NODE_PATH and PATH for these commands.
+// scripts/bench/fleet installs the libraries, and sets CLASSPATH, NODE_PATH and PATH for these commands.
 var driverCommands = map[string][]string{
 	"go":     {must(os.Executable()), "-go-driver=instances"},
 	"jetcd":  {"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "Instance"},

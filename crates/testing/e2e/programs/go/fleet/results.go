@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-var label = flag.String("label", "", "print results for scripts/charts, under this server and round, such as etcd.1")
+var label = flag.String("label", "", "print results for scripts/bench/charts, under this server and round, such as etcd.1")
 
 // emit prints the result of a case as one line of JSON.
 func emit(name string, result any) {

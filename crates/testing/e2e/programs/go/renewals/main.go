@@ -1,4 +1,4 @@
-// Renewals keeps leases alive with etcd's client, for scripts/bench-costs. Each has one key and a TTL of ten seconds.
+// Renewals keeps leases alive with etcd's client, for scripts/bench/costs. Each has one key and a TTL of ten seconds.
 // It prints a line once all of them exist. For each line of input, it then prints the renewals and the lost leases so far.
 package main
 

@@ -1,1 +1,0 @@
-"""The parts of scripts/bench-kubernetes and scripts/bench-nodes."""
