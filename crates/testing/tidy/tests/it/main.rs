@@ -1,9 +1,9 @@
 //! Rules of the repository.
 
 mod alerts;
-mod circles;
 mod client;
-mod edges;
+mod dependencies;
+mod gateway_layers;
 mod engines;
 mod files;
 mod indexes;

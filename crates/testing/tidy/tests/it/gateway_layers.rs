@@ -1,9 +1,7 @@
-//! Imports between the files of a crate form no large cycle, and those of the gateway run one way.
+//! The imports between the modules of the gateway run one way.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Files in a circle that a reader can still keep in mind together.
-const CIRCLE_MAX: usize = 5;
 /// Modules of the gateway. A file imports only from its own layer, and from later ones. Modules that are not listed
 /// contain shared state, and stand between `messages` and `transport`.
 const LAYERS: [&[&str]; 8] = [
@@ -14,7 +12,7 @@ const LAYERS: [&[&str]; 8] = [
     &["messages"],
     &[],
     &["transport"],
-    &["backpressure", "error", "options", "socket", "status"],
+    &["audit", "backpressure", "error", "options", "socket", "status"],
 ];
 const SHARED_STATE: usize = 5;
 
@@ -22,25 +20,6 @@ const SHARED_STATE: usize = 5;
 type Module = Vec<String>;
 /// The modules whose items each module names.
 type Graph = BTreeMap<Module, BTreeSet<Module>>;
-
-/// Fault: a file cannot be understood without dozens of others, each of which needs it in turn.
-#[test]
-fn circles_of_files_are_small() {
-    let mut wrong = Vec::new();
-    for directory in crate::source_directories() {
-        let graph = graph(&sources(&directory));
-        let circle = largest_circle(&graph);
-        if circle.len() > CIRCLE_MAX {
-            wrong.push(format!("{directory}: {} files import each other", circle.len()));
-            for name in &circle {
-                let imports = graph[&module(name, "::")].iter().map(|to| to.join("::"));
-                let imports: Vec<String> = imports.filter(|to| circle.contains(to)).collect();
-                wrong.push(format!("  {name:?} imports {imports:?}"));
-            }
-        }
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-}
 
 /// Fault: the transport depends on a node, or a service on the way in which its call has arrived.
 #[test]
@@ -62,7 +41,7 @@ fn imports_of_the_gateway_run_one_way() {
 }
 
 #[test]
-fn circles_are_found_through_groups_and_reexports() {
+fn imports_are_found_through_groups_and_reexports() {
     let sources = [
         ("", "mod a; mod b; mod c; pub use b::B;"),
         ("a", "use crate::{B, c::{self, C}};"),
@@ -71,7 +50,12 @@ fn circles_are_found_through_groups_and_reexports() {
         ("c", "#[cfg(test)]\nmod tests { use crate::a::A; }"),
     ];
     let sources = sources.map(|(path, text)| (module(path, "::"), text.to_owned()));
-    assert_eq!(largest_circle(&graph(&sources.into())), ["a", "b", "b::inner"]);
+    let graph = graph(&sources.into());
+    let imports = |from: &str| Vec::from_iter(graph[&module(from, "::")].iter().map(|to| to.join("::")));
+    assert_eq!(imports("a"), ["b", "c"]);
+    assert_eq!(imports("b"), ["b::inner"]);
+    assert_eq!(imports("b::inner"), ["a"]);
+    assert_eq!(imports("c"), [""; 0]);
 }
 
 fn module(path: &str, separator: &str) -> Module {
@@ -86,11 +70,7 @@ fn sources(directory: &str) -> BTreeMap<Module, String> {
         let path = file.to_str()?.strip_prefix(directory)?.strip_suffix(".rs")?;
         Some((module(path, "/"), crate::read(file)?))
     };
-    let mut sources: BTreeMap<_, _> = crate::files().iter().filter_map(source).collect();
-    // The root of a crate without a library.
-    if let Some(main) = sources.remove(&module("main", "/")) {
-        sources.entry(Module::new()).or_insert(main);
-    }
+    let sources: BTreeMap<_, _> = crate::files().iter().filter_map(source).collect();
     assert!(!sources.is_empty(), "{directory} has no files");
     sources
 }
@@ -163,21 +143,4 @@ fn graph(sources: &BTreeMap<Module, String>) -> Graph {
         (from.clone(), imports.filter(|to| to != from).collect())
     };
     paths.keys().map(imports).collect()
-}
-
-/// Returns the largest set of modules that all reach each other.
-fn largest_circle(graph: &Graph) -> Vec<String> {
-    let mut reached = BTreeMap::new();
-    for start in graph.keys() {
-        let (mut seen, mut open) = (BTreeSet::from([start]), vec![start]);
-        while let Some(module) = open.pop() {
-            open.extend(graph[module].iter().filter(|next| seen.insert(*next)));
-        }
-        reached.insert(start, seen);
-    }
-    let circles = reached.iter().map(|(start, others)| {
-        let circle = others.iter().filter(|other| reached[**other].contains(start));
-        circle.map(|module| module.join("::")).collect::<Vec<_>>()
-    });
-    circles.max_by_key(Vec::len).unwrap_or_default()
 }
