@@ -2,6 +2,7 @@
 //! `member`.
 
 #[cfg(feature = "dev")]
+#[cfg(feature = "dev")]
 mod dev;
 mod program;
 #[cfg(feature = "jemalloc")]
