@@ -19,6 +19,8 @@ use tempfile::TempDir;
 
 /// Entries that are applied in one batch.
 const BATCH_ENTRIES: u64 = 1000;
+/// Compacted history that is worth a flush, which its purge needs.
+const FLUSH_OBSOLETE_BYTES: u64 = 64 << 20;
 /// Name of the store in the temporary directory.
 const STORE: &str = "store";
 
@@ -169,6 +171,16 @@ impl Replay {
     fn finish_compaction(&self) -> mvcc::Result<()> {
         let store = &self.machine.applied_state().store;
         while store.compaction_step(BATCH_ENTRIES as usize)? != mvcc::Progress::Idle {}
+        // Only a purge frees the disk. One that has to wait continues after the next batch.
+        let mut purge = store.purge_step()?;
+        while purge == mvcc::PurgeProgress::More {
+            purge = store.purge_step()?;
+        }
+        if let mvcc::PurgeProgress::NeedsFlush { obsolete_bytes } = purge
+            && obsolete_bytes >= FLUSH_OBSOLETE_BYTES
+        {
+            self.backend.flush()?;
+        }
         store.reset_allocated_size()
     }
 
