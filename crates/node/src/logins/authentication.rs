@@ -149,7 +149,12 @@ impl Logins<'_> {
     pub async fn identify(self, token: &str) -> Result<Caller> {
         if let Some(index) = self.node.resources.tokens.required_index(token) {
             // A forged token may name any index.
-            let waiting = self.node.wait_applied(index.0);
+            let waiting = async {
+                // For a token of etcd 3.5.2, the entry before suffices. That shows only once it is applied.
+                self.node.wait_applied(index.0.saturating_sub(1)).await?;
+                let index = self.node.resources.tokens.required_index(token).unwrap_or(index);
+                self.node.wait_applied(index.0).await
+            };
             match tokio::time::timeout(self.node.request_timeout(), waiting).await {
                 Ok(result) => result?,
                 Err(_) => return Err(Rejection::InvalidAuthToken.into()),

@@ -91,10 +91,15 @@ impl Token {
 }
 
 impl Table {
-    fn find(&self, token: &str) -> Option<&Token> {
+    /// Returns a token with its index. Those that etcd 3.5.2 and earlier issue name their own entry instead of the one
+    /// before.
+    fn find(&self, token: &str) -> Option<(u64, &Token)> {
         let (prefix, _) = token.split_once('.')?;
-        let found = self.tokens.get(&index_of(token)?.0)?;
-        found.has_prefix(prefix).then_some(&**found)
+        let named = index_of(token)?.0;
+        [named, named.wrapping_sub(1)].into_iter().find_map(|index| {
+            let found = self.tokens.get(&index)?;
+            found.has_prefix(prefix).then_some((index, &**found))
+        })
     }
 
     fn insert(&mut self, index: u64, token: Box<Token>, held: &HashMap<String, usize>) {
@@ -130,7 +135,7 @@ impl SimpleTokens {
 
     pub fn identify(&self, token: &str, now: Duration, revision: u64) -> Result<Identity, Rejection> {
         let table = self.table.read();
-        let found = table.find(token).ok_or(Rejection::InvalidAuthToken)?;
+        let (_, found) = table.find(token).ok_or(Rejection::InvalidAuthToken)?;
         let now = millis(now);
         if found.is_doubted || found.is_due(now) && !self.held.lock().contains_key(token) {
             return Err(Rejection::InvalidAuthToken);
@@ -142,10 +147,16 @@ impl SimpleTokens {
         })
     }
 
+    /// Returns whether the token is a known one that names its own entry.
+    pub fn names_own_entry(&self, token: &str) -> bool {
+        let table = self.table.read();
+        table.find(token).is_some_and(|(index, _)| Some(LogIndex(index)) != index_of(token))
+    }
+
     /// Returns false, and holds nothing, if the token is malformed or has expired.
     pub(crate) fn hold(&self, token: &str, now: Duration) -> bool {
         let (table, mut held) = (self.table.read(), self.held.lock());
-        let is_due = table.find(token).is_some_and(|found| found.is_due(millis(now)));
+        let is_due = table.find(token).is_some_and(|(_, found)| found.is_due(millis(now)));
         if token.len() > TOKEN_LEN_MAX || is_due && !held.contains_key(token) {
             return false;
         }
@@ -156,7 +167,7 @@ impl SimpleTokens {
     /// Ends a hold, which counts as a use.
     pub(crate) fn release(&self, token: &str) {
         let (table, mut held) = (self.table.read(), self.held.lock());
-        if let Some(found) = table.find(token) {
+        if let Some((_, found)) = table.find(token) {
             found.deadline.store(UNSET, Ordering::Relaxed);
         }
         match held.get_mut(token) {
@@ -170,7 +181,7 @@ impl SimpleTokens {
         let deadline = self.deadline(now);
         let any_expired = {
             let table = self.table.read();
-            for token in self.held.lock().keys().filter_map(|token| table.find(token)) {
+            for (_, token) in self.held.lock().keys().filter_map(|token| table.find(token)) {
                 token.deadline.store(deadline, Ordering::Relaxed);
             }
             for token in table.tokens.values() {
@@ -269,15 +280,19 @@ mod tests {
         assert_eq!(user(&tokens, &token, 1898), None);
     }
 
+    /// Fault: in a mixed cluster, the clients that have logged in at etcd 3.5.2 are rejected.
     #[test]
-    fn a_token_needs_its_prefix_and_its_index() {
+    fn a_token_may_name_its_own_entry() {
         let tokens = SimpleTokens::new(at(300));
         let token = tokens.assign("ada", PREFIX, LogIndex(12));
         assert_eq!(user(&tokens, &token, 0).as_deref(), Some("ada"));
+        assert_eq!(user(&tokens, "abcdefghijklmnop.13", 0).as_deref(), Some("ada"));
+        assert!(tokens.names_own_entry("abcdefghijklmnop.13") && !tokens.names_own_entry(&token));
         for other in [
             "abcdefghijklmnop.11",
-            "abcdefghijklmnop.13",
+            "abcdefghijklmnop.14",
             "abcdefghijklmnoq.12",
+            "abcdefghijklmnoq.13",
         ] {
             assert_eq!(user(&tokens, other, 0), None);
         }

@@ -86,6 +86,7 @@ impl Tokens {
     /// Returns the log index that must be applied here before the token can be verified; `None` if it needs none.
     pub fn required_index(&self, token: &str) -> Option<LogIndex> {
         match &self.kind {
+            Kind::Simple(tokens) if tokens.names_own_entry(token) => simple::index_of(token),
             // The token names the entry before the one that created it.
             Kind::Simple(_) => simple::index_of(token).map(|before| LogIndex(before.0.saturating_add(1))),
             Kind::Jwt(_) | Kind::None => None,

@@ -56,8 +56,7 @@ impl Table {
     pub(super) fn evict(&mut self, held: &HashMap<String, usize>) {
         let held: HashSet<u64> = held
             .keys()
-            .filter_map(|token| self.find(token).and(super::index_of(token)))
-            .map(|index| index.0)
+            .filter_map(|token| Some(self.find(token)?.0))
             .collect();
         let mut users: HashMap<&str, Vec<(bool, u64, u64)>> = HashMap::new();
         for (index, token) in self.tokens.iter().filter(|(index, _)| !held.contains(*index)) {

@@ -161,7 +161,7 @@ impl TokenSharing {
         let table = self.tokens.table.read();
         let is_well_formed = token.len() > PREFIX_LEN && index_of(token).is_some();
         is_well_formed && now >= table.knowledge.in_touch_until
-            || table.find(token).is_some_and(|found| found.is_doubted)
+            || table.find(token).is_some_and(|(_, found)| found.is_doubted)
     }
 
     /// Answers another member. `applied` must have reached the request's index, and `auth_revision` be read after it.
