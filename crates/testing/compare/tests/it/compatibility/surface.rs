@@ -5,10 +5,13 @@ use compare::compatibility::surface::{self, Surface};
 use compare::compatibility::{Build, recorded};
 
 /// Commands that were removed on purpose, along with their flags.
-const WITHDRAWN: &[&str] = &["quorateutl setup member"];
+const WITHDRAWN: &[&str] = &["quorateutl setup member", "quorateutl downgrade"];
 
 /// A peer call that 0.6 makes only after `LeaseKeepAlives` has failed with `UNIMPLEMENTED`.
 const WITHDRAWN_CALL: &str = "call quorate.peer.Peer/LeaseKeepAlive ";
+
+/// A message that no call has used. It repeated three fields of `OverviewResponse`, for a second decoder.
+const WITHDRAWN_MESSAGE: &str = "field quorate.console.v1.OverviewExtension.";
 
 /// Items of each kind that no version has. Catches a probe that accepts everything.
 const INVENTED: &[&str] = &[
@@ -53,7 +56,7 @@ async fn nothing_of_a_release_disappears() {
         .await
         .unwrap();
     let mut lost: Vec<_> = missing.difference(&invented).collect();
-    lost.retain(|item| !item.starts_with(WITHDRAWN_CALL));
+    lost.retain(|item| !item.starts_with(WITHDRAWN_CALL) && !item.starts_with(WITHDRAWN_MESSAGE));
     let changelog = std::fs::read_to_string(crate::compatibility::repository().join("CHANGELOG.md")).unwrap();
     for command in WITHDRAWN {
         assert!(
