@@ -30,6 +30,7 @@ use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use support::member_dir;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 use tracing::{info, warn};
@@ -81,7 +82,7 @@ impl Prepared {
             .is_enabled(mixed_cluster::GATE)
             .then(|| MixedOptions {
                 databases: Arc::new(Converter::new(self.open_store.clone(), node)),
-                snapshot_dir: config.data_dir.join("member/received-etcd"),
+                snapshot_dir: config.data_dir.join(member_dir::NAME).join(member_dir::RECEIVED_FROM_ETCD),
             });
         let options = peer::Options {
             identity: Identity {
@@ -93,7 +94,7 @@ impl Prepared {
             is_replica: config.node.is_replica,
             connector,
             authenticator: Some(authenticator),
-            snapshot_dir: config.data_dir.join("member/received"),
+            snapshot_dir: config.data_dir.join(member_dir::NAME).join(member_dir::RECEIVED),
             connect_timeout: Duration::from_secs(1) + config.node.election_timeout,
             request_timeout: Duration::from_secs(5) + 2 * config.node.election_timeout,
             message_bytes_max: (config.node.request_bytes_max * 4).max(16 << 20),
