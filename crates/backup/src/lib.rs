@@ -38,6 +38,8 @@
 //! backup marks the span as untimed.
 
 mod applied;
+#[cfg(target_os = "linux")]
+pub mod bootstrap;
 mod bugs;
 mod catalog;
 mod destination;
@@ -47,14 +49,12 @@ mod machine;
 mod member;
 mod options;
 mod reader;
+pub mod restore;
 #[cfg(test)]
 mod sim;
-mod upload;
-pub mod restore;
 #[cfg(target_os = "linux")]
 pub mod source;
-#[cfg(target_os = "linux")]
-pub mod bootstrap;
+mod upload;
 
 pub use applied::log_buffer::{LogBuffer, Segment};
 pub use applied::state::RestorablePoint;

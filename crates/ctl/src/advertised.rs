@@ -1,10 +1,10 @@
 //! Finds the advertised URLs at which this machine reaches the members.
 
 use crate::advice::plain;
-use rpc_client::pb::etcdserverpb::{Member, StatusRequest, StatusResponse};
-use rpc_client::{Client, Options};
 use futures::future::{join_all, select_ok};
 use http::Uri;
+use rpc_client::pb::etcdserverpb::{Member, StatusRequest, StatusResponse};
+use rpc_client::{Client, Options};
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::net::lookup_host;

@@ -3,15 +3,15 @@
 use crate::exit::Failure;
 use crate::replay::Replay;
 use bytes::Bytes;
+use import::prefix::{CallError, Cluster, EventVisitor, History, Kv, Revisions};
+use model::{Code, KeyRange, Rejection, sentences};
+use prost::Message;
 use rpc_client::Client;
 use rpc_client::pb::etcdserverpb::{
     HashKvRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse, StatusRequest, TxnRequest,
 };
 use rpc_client::pb::mvccpb::KeyValue;
 use rpc_client::pb::quorate::attribution::v1::{DescribeChangeRequest, DescribeChangeResponse};
-use model::{Code, KeyRange, Rejection, sentences};
-use prost::Message;
-use import::prefix::{CallError, Cluster, EventVisitor, History, Kv, Revisions};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::runtime::Handle;

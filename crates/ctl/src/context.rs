@@ -169,7 +169,11 @@ impl Context {
     }
 
     /// Connects to one endpoint. The inner error concerns only this endpoint, and is for a report about all of them.
-    pub async fn client_at(&self, endpoint: &str, purpose: Purpose) -> Result<Result<Client, rpc_client::Error>> {
+    pub async fn client_at(
+        &self,
+        endpoint: &str,
+        purpose: Purpose,
+    ) -> Result<Result<Client, rpc_client::Error>> {
         match self.connect(vec![endpoint.to_owned()], purpose).await {
             Err(error) if !error.is_transient() && !error.is(model::Rejection::NotSupportedForLearner) => {
                 Err(connect_failure(error))
@@ -359,7 +363,9 @@ fn bulk_options(mut options: Options) -> Options {
 
 fn connect_failure(error: rpc_client::Error) -> Failure {
     match error {
-        rpc_client::Error::Endpoint { .. } | rpc_client::Error::Certificate { .. } => Failure::settings(error),
+        rpc_client::Error::Endpoint { .. } | rpc_client::Error::Certificate { .. } => {
+            Failure::settings(error)
+        }
         _ => Failure::of_connection(error),
     }
 }

@@ -1,9 +1,9 @@
 //! Reads past changes through a watch, which is the only way that etcd's API offers.
 
 use bytes::Bytes;
+use model::{KeyRange, Rejection};
 use rpc_client::pb::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use rpc_client::{Client, Watcher, kv};
-use model::{KeyRange, Rejection};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 use tokio::time::Instant;

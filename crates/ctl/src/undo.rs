@@ -2,11 +2,11 @@
 
 use crate::shell;
 use bytes::Bytes;
+use import::prefix::Revisions;
+use model::KeyRange;
 use rpc_client::Client;
 use rpc_client::pb::etcdserverpb::RangeRequest;
 use rpc_client::pb::quorate::attribution::v1::{DescribeChangeRequest, DescribeChangeResponse};
-use model::KeyRange;
-use import::prefix::Revisions;
 
 /// A longer list of revisions is abridged, if the server knows it.
 const LIST_BYTES_MAX: usize = 400;

@@ -1,9 +1,9 @@
 //! A small data set with something for every page of the console.
 
-use rpc_client::Client;
-use rpc_client::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use lease::lock::Queue;
 use model::LeaseId;
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
 
 /// Prefix of all keys.
 pub const PREFIX: &str = "sample/";

@@ -11,10 +11,10 @@ use crate::sink::{Concern, Leaf, Sink, State};
 use crate::slips::{FULL_WIDTH, has_full_width_separator};
 use crate::yaml_aliases::{Events, depth_after, hold};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use support::seeded_bugs::seeded_bug;
 use std::collections::HashSet;
 use std::hash::BuildHasher;
 use std::io::{Error, Read, Result};
+use support::seeded_bugs::seeded_bug;
 
 const NO_MAPPING: &str = "expected lines such as 'name: value', or a JSON object. To store any other file in one key, add \
     --as-key NAME";

@@ -4,10 +4,10 @@ use crate::FileBug;
 use crate::options::{Options, check_depth};
 use crate::sink::{Concern, State};
 use crate::yaml_events::{Event, Kind, Parser};
-use support::seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 use std::io::{Error, Read, Result};
 use std::ops::Range;
+use support::seeded_bugs::seeded_bug;
 
 pub(crate) struct Events<'a> {
     parser: Parser<'a>,

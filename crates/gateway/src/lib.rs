@@ -76,6 +76,7 @@
 //! 16 MB are free. The keys are deleted on all members. The client gets `request was applied, but its response is too
 //! large`, and the record says `applied`.
 
+pub mod audit;
 mod backpressure;
 mod call;
 mod error;
@@ -91,27 +92,26 @@ mod shared;
 mod socket;
 mod status;
 mod transport;
-pub mod audit;
 
 pub use admission::client_limits;
 pub use console::Descriptors;
 pub use console::pb::MemberStatus;
 pub use error::Error;
 pub use http::content_encoding::encode_page;
-pub use json::requests as json_requests;
 #[cfg(feature = "console")]
 #[doc(hidden)]
 pub use import::key_file::enable_import_previews;
+pub use json::requests as json_requests;
 #[doc(hidden)]
 pub use monitor::lone_member_warning;
 pub use options::{
     Backup, HealthSource, ObservationSource, Options, Resources, SnapshotWriter, StatusExchange,
     StatusSource, WriteBackup,
 };
-pub use telemetry::rejections::Rejections;
 pub use serve::serve;
 pub use serve_service::serve_service;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};
 pub use status::{rejected, status};
+pub use telemetry::rejections::Rejections;
 pub use transport::content_type::is_call;
 pub use transport::preface_timeout::PrefaceTimeout;

@@ -1,16 +1,16 @@
 //! Configuration of a gateway.
 
 use admission::client_limits;
-use node::attribution::pb::{Observations, ObservationsRequest};
 use console::pb::MemberHealth;
 use console::pb::MemberStatus;
-use telemetry::traces::Tracer;
 use model::MemberId;
+use node::attribution::pb::{Observations, ObservationsRequest};
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use telemetry::traces::Tracer;
 use tokio::sync::Semaphore;
 
 /// Prepares a backup of a snapshot in the format that clients receive. Runs on a thread that may block.

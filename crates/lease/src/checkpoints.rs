@@ -33,9 +33,9 @@ use crate::{Lease, Lessor, Options};
 use bytes::{Buf, BufMut, Bytes};
 use model::LeaseId;
 use model::pb::etcdserverpb as pb;
-use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Prefix of the keys in the meta column family.
 pub const CHECKPOINT_PREFIX: &[u8] = b"lease/";

@@ -13,8 +13,8 @@
 use crate::Lessor;
 use crate::timers::{NEVER, Nanos, later, nanos};
 use model::LeaseId;
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of handovers must find.

@@ -11,7 +11,6 @@ use config::address::texts;
 use config::command_line::ETCD_VERSION;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use state_machine::membership::{Cluster, Member, Version};
 use model::{ClusterId, EventQueue, MemberEvent, MemberId};
 use node::StoreOpener;
 use peer::{Authenticator, Connector, FetchError, IncomingConnection, JoinRequest, Prober, StoreRequest};
@@ -20,6 +19,7 @@ use startup::founding::Stage;
 use startup::{
     Activity, Addition, Environment, Fetched, Initial, Network, NewReplica, Restored, StartupState, engines,
 };
+use state_machine::membership::{Cluster, Member, Version};
 use std::io;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::oneshot;
@@ -162,7 +162,9 @@ impl Environment for Process<'_> {
             cluster.members().flat_map(|it| it.peer_urls.clone()).collect()
         };
         let resolved = Resolved::differences(&urls(listed), &urls(&running)).await;
-        let matched = state_machine::membership::match_member_ids(listed, &running, |url| resolved.canonical(url)).ok()?;
+        let matched =
+            state_machine::membership::match_member_ids(listed, &running, |url| resolved.canonical(url))
+                .ok()?;
         let id = matched.member_by_name(&listed.member(own)?.name)?.id;
         Some(running.member(id)?.peer_urls.clone())
     }

@@ -4,6 +4,7 @@
 
 pub mod check;
 mod cluster;
+pub mod container;
 mod data;
 mod embedded;
 mod environment;
@@ -14,7 +15,6 @@ pub mod run;
 mod running;
 mod sockets;
 mod traces;
-pub mod container;
 
 pub use cluster::discover;
 #[doc(hidden)]

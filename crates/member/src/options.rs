@@ -97,7 +97,8 @@ fn read_descriptors(file: &Path) -> anyhow::Result<gateway::Descriptors> {
 
 /// Returns the names of the other members in `--initial-cluster`.
 pub fn listed_members(config: &Config) -> Vec<String> {
-    let listed = state_machine::membership::InitialCluster::parse(&config.initial_cluster).unwrap_or_default();
+    let listed =
+        state_machine::membership::InitialCluster::parse(&config.initial_cluster).unwrap_or_default();
     // A single entry is this member, whatever its name.
     if listed.members.len() < 2 {
         return Vec::new();

@@ -22,9 +22,9 @@ use config::address::texts;
 use config::command_line::{ETCD_VERSION, VERSION};
 use futures::FutureExt;
 use node::{Bootstrap, Handle, StoreOpener, WeakHandle};
+use peer::rafthttp::{MixedOptions, Peers};
 use peer::{Authenticator, Connector, Identity, JoinHandler, LocalMember, NodeInbox};
 use prometheus::Registry;
-use peer::rafthttp::{MixedOptions, Peers};
 use startup::{Cause, Fault, Started, Supervisor};
 use std::convert::Infallible;
 use std::pin::pin;
@@ -64,7 +64,10 @@ impl Prepared {
             open_store,
             fd_budget,
             gateway: gateway_resources(config)?,
-            tokens: Arc::new(state_machine::auth::Tokens::open(&config.auth_token, config.auth_token_ttl)?),
+            tokens: Arc::new(state_machine::auth::Tokens::open(
+                &config.auth_token,
+                config.auth_token_ttl,
+            )?),
             backup: backup.transpose()?,
             registry,
         })
@@ -82,7 +85,10 @@ impl Prepared {
             .is_enabled(mixed_cluster::GATE)
             .then(|| MixedOptions {
                 databases: Arc::new(Converter::new(self.open_store.clone(), node)),
-                snapshot_dir: config.data_dir.join(member_dir::NAME).join(member_dir::RECEIVED_FROM_ETCD),
+                snapshot_dir: config
+                    .data_dir
+                    .join(member_dir::NAME)
+                    .join(member_dir::RECEIVED_FROM_ETCD),
             });
         let options = peer::Options {
             identity: Identity {

@@ -2,11 +2,11 @@
 
 use anyhow::Context;
 use config::trace_settings::Tracing;
-use telemetry::traces::Tracer;
 use model::MemberId;
-use telemetry::otlp::{Environment, Exporter, Signal};
 use prometheus::Registry;
 use std::sync::Arc;
+use telemetry::otlp::{Environment, Exporter, Signal};
+use telemetry::traces::Tracer;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 

@@ -8,11 +8,11 @@ use crate::system::time_ms;
 use console::pb::Finding;
 use console::pb::finding::Kind;
 use parking_lot::Mutex;
-use support::quoting::Name;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use support::quoting::Name;
 
 /// Time for which a certificate counts after its last connection, so that an alert can fire for a short job.
 const REMEMBERED_MS: i64 = 3_600_000;

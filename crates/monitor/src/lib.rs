@@ -27,19 +27,19 @@ mod files;
 mod gauges;
 mod health;
 mod monitor;
+pub mod recent;
 mod recorded;
 mod recording;
 mod services;
 mod status;
 mod system;
-pub mod recent;
 
 pub use {
+    crate::recent::Audience,
     client_certificates::{CertificateUse, ClientCertificates},
     health::alone::lone_member_warning,
     health::reports::redact,
     monitor::{Frontend, Monitor, Options, Peers},
     recording::{Recording, save_last_events},
     system::{disk, time_ms},
-    crate::recent::Audience,
 };

@@ -2,21 +2,21 @@
 
 use crate::client_certificates::ClientCertificates;
 use crate::health::Health;
+use crate::recent::Event;
 use crate::recorded::Recorded;
 use crate::services::Services;
 use crate::system::time_ms;
 use admission::memory::MemoryAccount;
-use node::attribution::pb::RejectedClient;
 use console::pb::{MemberHealth, MemberStatus, MethodCalls};
 use model::MemberId;
 use node::BoxFuture;
+use node::attribution::pb::RejectedClient;
 use parking_lot::Mutex;
 use prometheus::proto::MetricFamily;
-use telemetry::rejections::Rejections;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use crate::recent::Event;
+use telemetry::rejections::Rejections;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 /// The part of a member that serves clients.

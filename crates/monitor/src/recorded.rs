@@ -2,10 +2,10 @@
 
 use crate::gauges::Gauges;
 use crate::monitor::Monitor;
-use crate::system::time_ms;
-use node::attribution::pb::RejectedClient;
-use console::pb::{Change, ClientLoad, RevisionTime};
 use crate::recent::{Changes, Event, Events, MemberSeries, RecentEvents, RevisionTimes, Series};
+use crate::system::time_ms;
+use console::pb::{Change, ClientLoad, RevisionTime};
+use node::attribution::pb::RejectedClient;
 
 #[derive(Default)]
 pub(crate) struct Recorded {

@@ -2,6 +2,7 @@
 
 use crate::health::reports;
 use crate::monitor::{Monitor, Peers};
+use crate::recent::{Audience, Event};
 use crate::system::{disk, resident_bytes, time_ms};
 use console::pb::finding::Kind;
 use console::pb::{
@@ -12,7 +13,6 @@ use model::pb::etcdserverpb::Member;
 use model::{KeyRange, MemberId};
 use mvcc::Read;
 use std::time::Duration;
-use crate::recent::{Audience, Event};
 
 /// Time limit for the status of another member.
 pub(crate) const FETCH_TIMEOUT: Duration = Duration::from_secs(1);

@@ -17,10 +17,10 @@
 //! that it can read. Any new store format or kind of log entry has to allow for such a member.
 
 use crate::Peers;
-use state_machine::membership::Cluster;
 use model::MemberId;
-use support::seeded_bugs::seeded_bug;
+use state_machine::membership::Cluster;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Enough for a new TLS connection with round trips of a second. A timeout only postpones the decision.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -102,9 +102,9 @@ pub(crate) async fn first_without(
 mod tests {
     use super::*;
     use crate::{BoxFuture, Result};
-    use state_machine::membership::Member;
     use model::pb::etcdserverpb as pb;
     use model::{ClusterId, LeaseId};
+    use state_machine::membership::Member;
     use std::future::{pending, ready};
 
     const OWN: MemberId = MemberId(0);

@@ -80,6 +80,7 @@
 //! `lifecycle/start.rs` opens the log and the store, and the engine applies the entries that the store has not flushed. After a
 //! local fault, such as a failed write, the node fails all waiting requests and stops: another member has the data.
 
+pub mod attribution;
 mod capabilities;
 mod engine;
 mod error;
@@ -98,7 +99,6 @@ mod space;
 mod state;
 mod store;
 mod tasks;
-pub mod attribution;
 
 #[doc(hidden)]
 pub use engine::effects::FullStoreBug;

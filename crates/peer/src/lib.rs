@@ -69,12 +69,12 @@ mod metrics;
 mod net;
 mod peers;
 mod proof;
+pub mod rafthttp;
 mod release;
 mod replacement;
 mod server;
 mod shared;
 mod snapshot;
-pub mod rafthttp;
 
 pub use connection::direct::socket::accepted_socket;
 pub use connection::outbox::Outbox;

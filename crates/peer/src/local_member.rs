@@ -80,7 +80,12 @@ impl LocalMember {
     }
 
     pub(crate) fn members(&self) -> Vec<pb::Member> {
-        let listed = |node: Handle| node.cluster().listed().map(state_machine::membership::Member::to_pb).collect();
+        let listed = |node: Handle| {
+            node.cluster()
+                .listed()
+                .map(state_machine::membership::Member::to_pb)
+                .collect()
+        };
         self.node.upgrade().map(listed).unwrap_or_default()
     }
 

@@ -4,9 +4,9 @@
 use crate::{Authenticator, Connector, JoinRequest, JoinResponse, Successors, nonce_of, request_join};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use state_machine::membership::ReplacementPolicy;
 use model::MemberId;
 use node::{Handle, MemberReplacer, WeakHandle};
+use state_machine::membership::ReplacementPolicy;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;

@@ -8,6 +8,7 @@
 //! in both. Everything that a client makes the proxy hold is charged to its connection ([`admission::memory`]).
 
 mod call;
+pub mod commands;
 mod keep_alives;
 mod liveness;
 mod namespace;
@@ -20,7 +21,6 @@ mod services;
 mod upstream;
 pub mod watch_hub;
 mod watches;
-pub mod commands;
 
 pub use proxy::{Connections, Options, Proxy};
 pub use range_cache::RangeCache;

@@ -1,7 +1,6 @@
 //! `--namespace`: a prefix that the proxy adds to the keys of requests and removes from those of responses.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use rpc_client::kv::prefix_end;
 use model::Rejection;
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::response_op::Response;
@@ -10,6 +9,7 @@ use model::pb::etcdserverpb::{
 };
 use model::pb::mvccpb::{Event, KeyValue};
 use prost::Message;
+use rpc_client::kv::prefix_end;
 
 /// The prefix. Empty without a namespace; the methods then change nothing.
 #[derive(Clone, Debug, Default)]

@@ -2,12 +2,12 @@
 
 use crate::liveness::Liveness;
 use api::status::rejected;
-pub use rpc_client::Retry;
-use rpc_client::{ChannelPool, Client, Failover, Link, Options, PooledChannel};
 use http::{Request, Response};
 use model::Rejection;
 use model::pb::etcdserverpb::ResponseHeader;
 use rand::seq::SliceRandom;
+pub use rpc_client::Retry;
+use rpc_client::{ChannelPool, Client, Failover, Link, Options, PooledChannel};
 use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -2,13 +2,13 @@
 
 use crate::{Client, KeyValue, Result, Snapshot};
 use bytes::Bytes;
-use rpc_client::Lane;
 use model::pb::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest,
 };
 use model::{KeyRange, Rejection};
+use rpc_client::Lane;
 
 /// The size that the pages of a list aim for.
 const PAGE_BYTES: usize = 512 << 10;
@@ -134,8 +134,9 @@ impl Client {
                 Outage::Fail => read().await,
                 Outage::Outlast => self.raw.persist(Lane::Bulk, read).await,
             };
-            let is_gone =
-                |error: &rpc_client::Error| error.is(Rejection::Compacted) || error.is(Rejection::FutureRevision);
+            let is_gone = |error: &rpc_client::Error| {
+                error.is(Rejection::Compacted) || error.is(Rejection::FutureRevision)
+            };
             // After an outage, the revision may be that of a restored cluster.
             if (attempts > 1 && request.revision != 0) || page.as_ref().is_err_and(is_gone) {
                 (request.key, request.revision) = (range.start().clone(), 0);

@@ -4,9 +4,9 @@
 //! The task then hands its lease to the [`Finalizer`], so that a program does not stay registered after its end.
 
 use crate::finalizer::Finalizer;
-use rpc_client::Lane;
 use model::Rejection;
 use model::pb::etcdserverpb::LeaseRevokeRequest;
+use rpc_client::Lane;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::runtime::Handle;

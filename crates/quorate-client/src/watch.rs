@@ -2,10 +2,10 @@
 
 use crate::keys::bytes;
 use crate::{Client, Error, Event, Result, Updates};
-use rpc_client::{Route, Watcher};
 use futures::{TryStreamExt, stream};
 use model::KeyRange;
 use model::pb::etcdserverpb::WatchCreateRequest;
+use rpc_client::{Route, Watcher};
 
 /// # Watches
 ///

@@ -32,7 +32,10 @@ mod embedded_member {
         #[test]
         fn succeeds() {
             let directory = tempfile::tempdir().unwrap();
-            let ports = [test_support::process::reserve_port(), test_support::process::reserve_port()];
+            let ports = [
+                test_support::process::reserve_port(),
+                test_support::process::reserve_port(),
+            ];
             let [client_url, peer_url] = ports.each_ref().map(|port| format!("http://{}", port.address()));
             let member = super::start(directory.path(), &client_url, &peer_url).unwrap();
             assert_eq!(super::write_greeting(&client_url).unwrap(), 2);

@@ -5,6 +5,8 @@ mod bugs;
 mod call;
 mod clock;
 mod connection_failure;
+#[cfg(feature = "discovery")]
+pub mod discovery;
 mod duplex;
 mod error;
 pub mod kv;
@@ -17,8 +19,6 @@ mod retries;
 mod transport;
 mod unary;
 mod watch;
-#[cfg(feature = "discovery")]
-pub mod discovery;
 
 pub use crate::lease::KeepAlive;
 pub use crate::lease::waiter::Lapse;

@@ -1,10 +1,10 @@
 //! Host for the members of `quorate dev`.
 
 use config::command_line::{CommandLineError, Request, parse};
-use telemetry::logging::{Options, Output};
 use member::occupancy::Occupancy;
 use std::path::Path;
 use storage_engines::Engines;
+use telemetry::logging::{Options, Output};
 use tracing_subscriber::filter::LevelFilter;
 
 /// Runs a member of a temporary cluster in this process, on one of these engines.

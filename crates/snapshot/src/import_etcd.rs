@@ -3,11 +3,11 @@
 use crate::database::BboltReader;
 use crate::schema::ConfState;
 use crate::{Error, Restored, Result};
-use state_machine::ConsistentIndex;
 use bytes::Bytes;
-use state_machine::membership::rows::Kind;
 use model::{LogIndex, MemberId, Term};
 use prost::Message;
+use state_machine::ConsistentIndex;
+use state_machine::membership::rows::Kind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};

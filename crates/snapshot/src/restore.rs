@@ -3,13 +3,13 @@
 use crate::database::BboltReader;
 use crate::history::parse_version_key;
 use crate::{Error, Result};
-use state_machine::Alarms;
 use bytes::Bytes;
 use lease::rows::{attachment_key, decode_lease_key};
 use model::pb::etcdserverpb::AlarmMember;
 use model::{LeaseId, MemberId, Revision};
 use mvcc::BulkLoad;
 use prost::Message;
+use state_machine::Alarms;
 use std::collections::HashSet;
 use std::sync::Arc;
 use storage::{Backend, Batch, ColumnFamily};
@@ -120,7 +120,10 @@ impl BboltReader {
     }
 
     fn auth(&self, batch: &mut Batch) -> Result<()> {
-        for (bucket, prefix) in [("authUsers", state_machine::auth::rows::USER), ("authRoles", state_machine::auth::rows::ROLE)] {
+        for (bucket, prefix) in [
+            ("authUsers", state_machine::auth::rows::USER),
+            ("authRoles", state_machine::auth::rows::ROLE),
+        ] {
             let mut rows = self.rows(bucket)?;
             while let Some((key, value)) = rows.next()? {
                 put(batch, ColumnFamily::Auth, &[prefix, key].concat(), value);

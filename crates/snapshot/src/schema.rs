@@ -3,12 +3,12 @@
 use crate::pages::{FileLayout, PageWriter};
 use crate::tree::BTreeWriter;
 use crate::{Error, Result};
-use state_machine::Alarms;
 use bytes::Bytes;
-use state_machine::membership::rows::Kind;
 use model::{EventKind, LogIndex, Revision, RevisionKey, Term};
 use mvcc::{Read, View};
 use prost::Message;
+use state_machine::Alarms;
+use state_machine::membership::rows::Kind;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::ops::Bound;
@@ -188,10 +188,13 @@ impl<W: Write> BboltWriter<'_, W> {
         let mut rows = Rows::default();
         rows.add(
             "authEnabled",
-            self.rows.get(ColumnFamily::Auth, state_machine::auth::rows::ENABLED)?,
+            self.rows
+                .get(ColumnFamily::Auth, state_machine::auth::rows::ENABLED)?,
         );
         // etcd stores the first revision when it creates a database.
-        let revision = self.rows.get(ColumnFamily::Auth, state_machine::auth::rows::REVISION)?;
+        let revision = self
+            .rows
+            .get(ColumnFamily::Auth, state_machine::auth::rows::REVISION)?;
         rows.add(
             "authRevision",
             Some(revision.unwrap_or_else(|| Bytes::copy_from_slice(&1u64.to_be_bytes()))),
@@ -203,11 +206,13 @@ impl<W: Write> BboltWriter<'_, W> {
         let mut rows = Rows::default();
         rows.add(
             "clusterVersion",
-            self.rows.get(ColumnFamily::Meta, state_machine::membership::rows::VERSION)?,
+            self.rows
+                .get(ColumnFamily::Meta, state_machine::membership::rows::VERSION)?,
         );
         rows.add(
             "downgrade",
-            self.rows.get(ColumnFamily::Meta, state_machine::membership::rows::DOWNGRADE)?,
+            self.rows
+                .get(ColumnFamily::Meta, state_machine::membership::rows::DOWNGRADE)?,
         );
         self.write_sorted(rows)
     }

@@ -126,7 +126,10 @@ mod tests {
             source: io::ErrorKind::StorageFull.into(),
         };
         assert_eq!(after_start(full), Some(Cause::DiskFull));
-        assert_eq!(after_start(state_machine::Error::Meta("row")), Some(Cause::Damage));
+        assert_eq!(
+            after_start(state_machine::Error::Meta("row")),
+            Some(Cause::Damage)
+        );
         assert_eq!(
             after_start(raft_engine::Error::Contradiction(String::new())),
             Some(Cause::Mismatch)

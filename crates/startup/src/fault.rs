@@ -1,10 +1,10 @@
 //! The cause of a failed start or of a stop, which decides about a repair and about the advice.
 
-use support::seeded_bugs::seeded_bug;
 use std::error::Error;
 use std::fmt::Display;
 use std::io;
 use storage::ErrorKind;
+use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that lose the cause of a failed start, which the simulator must find.
@@ -114,9 +114,10 @@ fn of_store(error: &(dyn Error + 'static)) -> Option<Cause> {
         }
         (Some(mvcc::Error::Corrupt(_)), ..)
         | (_, Some(snapshot::Error::Corrupt(_)), _)
-        | (.., Some(Auth(_) | Leases(_) | Meta(_) | Members(state_machine::membership::Error::CorruptRow(_)))) => {
-            Some(Cause::Damage)
-        }
+        | (
+            ..,
+            Some(Auth(_) | Leases(_) | Meta(_) | Members(state_machine::membership::Error::CorruptRow(_))),
+        ) => Some(Cause::Damage),
         _ => of_kind(error.downcast_ref::<storage::Error>()?.kind()),
     }
 }

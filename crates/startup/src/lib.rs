@@ -27,13 +27,13 @@
 
 mod bugs;
 pub mod data_dir;
+mod divergence;
 pub mod engines;
 mod environment;
 mod error;
 mod fault;
 mod files;
 pub mod founding;
-mod divergence;
 mod plan;
 pub mod repair;
 mod settings;
@@ -42,13 +42,13 @@ mod startup_state;
 mod supervisor;
 
 pub use bugs::{AuthorityBug, LinkBug, PromotionBug, StartBug, YieldBug};
+pub use divergence::has_had_quorum_with;
+pub use divergence::{Profile, Promotion, Rivals, Side, keep_history};
 pub use environment::{
     Activity, Addition, Answer, Environment, Fetched, Network, NewReplica, Node, NodeView, Restored,
 };
 pub use error::{Error, Refusal};
 pub use fault::{Cause, CauseBug, Fault};
-pub use divergence::has_had_quorum_with;
-pub use divergence::{Profile, Promotion, Rivals, Side, keep_history};
 pub use plan::ForceFlagBug;
 pub use settings::{Initial, Settings};
 pub use start::force_request::{ForceBug, request_force};

@@ -1,8 +1,8 @@
 //! The settings that a start depends on.
 
 use crate::files::Layout;
-use state_machine::membership::{Cluster, InitialCluster};
 use model::MemberId;
+use state_machine::membership::{Cluster, InitialCluster};
 use std::path::PathBuf;
 
 /// The settings that a start depends on.

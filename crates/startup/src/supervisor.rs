@@ -13,13 +13,13 @@ pub use promotion::{PromotionMarks, VoterSurvey};
 use crate::Refusal;
 use crate::data_dir::handoff::remove_force;
 use crate::data_dir::new_member::{RESTORED_FROM, source_members};
-use crate::files::blocking::blocking;
-use crate::files::{self, Disk, Layout};
-use crate::founding::{self, Quorum, Record, Stage};
 use crate::divergence::{
     self, Absences, Conflict, Gate, Guard, History, Origin, Profile, Promotion, Rivals, Superseded,
     listed_digest, token_digest,
 };
+use crate::files::blocking::blocking;
+use crate::files::{self, Disk, Layout};
+use crate::founding::{self, Quorum, Record, Stage};
 use crate::plan::HELD_BACK;
 use crate::startup_state::CALLERS_MAX;
 use crate::{Cause, Fault};

@@ -1,11 +1,11 @@
 //! The applied state that readers see.
 
 use crate::Alarms;
+use crate::auth::AuthSnapshot;
+use crate::membership::Cluster;
 use crate::terms::StoredTerms;
 use arc_swap::ArcSwap;
-use crate::auth::AuthSnapshot;
 use lease::Lessor;
-use crate::membership::Cluster;
 use parking_lot::Mutex;
 use std::sync::Arc;
 

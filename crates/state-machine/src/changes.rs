@@ -20,11 +20,11 @@ use bytes::Bytes;
 use model::pb::quorate::attribution::v1::{ChangedRange, DescribeChangeResponse};
 use model::{ChangeTag, KeyRange, Revision};
 use mvcc::{Read, View};
-use support::seeded_bugs::seeded_bug;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use storage::{Batch, ColumnFamily, Snapshot};
+use support::seeded_bugs::seeded_bug;
 
 const PREFIX: &[u8] = b"changes/";
 const KNOWN: &[u8] = b"changes-known";

@@ -1,8 +1,8 @@
 //! Decodes raft entries of this version, and of all etcd versions that can be in the log.
 
 use crate::Error;
-use bytes::Bytes;
 use crate::membership::convert_v2_request;
+use bytes::Bytes;
 use model::{Command, LogIndex, V2Request};
 
 /// Decodes a raft entry. Returns `None` for a request of etcd's v2 API that has no effect on this state machine.

@@ -9,9 +9,12 @@
 
 mod alarms;
 mod applied_state;
+pub mod auth;
 pub mod changes;
 mod entry;
 mod error;
+pub mod lineage;
+pub mod membership;
 mod meta;
 mod prefetch;
 pub mod quota;
@@ -21,9 +24,6 @@ pub mod txn;
 pub mod txn_cost;
 pub mod validate;
 mod write;
-pub mod auth;
-pub mod membership;
-pub mod lineage;
 
 pub use alarms::Alarms;
 pub use applied_state::{AppliedState, LeaseKeys};

@@ -3,17 +3,17 @@
 mod memory;
 
 use crate::applied_state::{AppliedState, LeaseKeys};
+use crate::auth::{AuthStore, Principal, Tokens};
 use crate::changes::Recorder;
 use crate::error::ApplyError;
+use crate::membership::{Change, Cluster, Raise, RowFamily, SiteChange, Version};
 use crate::terms::AppliedTerms;
 use crate::txn::{self, header};
 use crate::write::{ApplyStats, Client, WriteRequest};
 use crate::{Alarms, ConsistentIndex, Error, quota};
 use arc_swap::ArcSwap;
-use crate::auth::{AuthStore, Principal, Tokens};
 use bytes::Bytes;
 use lease::{Lessor, rows};
-use crate::membership::{Change, Cluster, Raise, RowFamily, SiteChange, Version};
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::{
@@ -21,10 +21,10 @@ use model::{
 };
 use mvcc::{Past, RevisionChanges, Store, Writer};
 use parking_lot::Mutex;
-use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::ops::Bound;
 use std::sync::Arc;
 use storage::{Backend, ColumnFamily, Snapshot};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 /// Returns whether all members store the remaining TTLs of leases. An etcd before 3.6 does not by default.
 pub fn stores_checkpoints(cluster: &Cluster) -> bool {

@@ -6,9 +6,9 @@
 //! first index begins the term (1). Integers are big-endian. Once the last term has a command, it reaches to the applied
 //! index. A rollback to etcd discards the row.
 
+use crate::lineage::{Lineage, Terms};
 use crate::{ConsistentIndex, Error};
 use bytes::Bytes;
-use crate::lineage::{Lineage, Terms};
 use storage::{Batch, ColumnFamily, Snapshot};
 
 const ROW: &[u8] = b"terms";

@@ -6,11 +6,11 @@
 
 use fjall::{AbstractTree, Database, Keyspace, KvPair, Readable, UserValue};
 use parking_lot::{Mutex, RwLock};
-use support::seeded_bugs::seeded_bug;
 use std::mem;
 use std::ops::Bound;
 use std::sync::{Arc, Weak};
 use storage::ColumnFamily;
+use support::seeded_bugs::seeded_bug;
 
 /// A snapshot is detached when it has outlived a whole period of this many written bytes.
 const PERIOD_BYTES: usize = 1 << 20;

@@ -1,19 +1,19 @@
 //! Small helpers that several crates need and the standard library lacks.
 
 mod backoff;
+pub mod failpoint;
+pub mod fair_table;
 pub mod fs;
 pub mod go_duration;
 pub mod links;
 pub mod member_dir;
+pub mod quoting;
 mod random;
+pub mod seeded_bugs;
 mod seeds;
 mod settings_error;
 mod unsafe_allow;
 pub mod varint;
-pub mod quoting;
-pub mod seeded_bugs;
-pub mod failpoint;
-pub mod fair_table;
 
 pub use backoff::Backoff;
 pub use random::{SplitMix64, mix};

@@ -1,8 +1,8 @@
 //! What a member tells its operator: logs, traces, and the clients that it has rejected.
 
-pub mod traces;
+#[cfg(feature = "collector")]
+pub mod collector;
 pub mod logging;
 pub mod otlp;
 pub mod rejections;
-#[cfg(feature = "collector")]
-pub mod collector;
+pub mod traces;

@@ -2,9 +2,9 @@
 
 use crate::Result;
 use crate::engine::Engine;
-use snapshot::BboltReader;
 use ctl::Failure;
 use rustix::fs::FlockOperation;
+use snapshot::BboltReader;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -25,8 +25,8 @@ use crate::replay::ReplayState;
 use crate::segment::{Index, SEGMENT_BYTES_MAX, Segment};
 use crate::{Entry, Error, LeftoverBug, Result, SnapshotMarker, WalBug, segment};
 use bytes::Bytes;
-use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::sync::{Arc, OnceLock};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 /// Unit of a torn write according to etcd.
 const SECTOR: usize = 512;

@@ -5,8 +5,8 @@ use crate::record::{EntryView, commit_index};
 use crate::segment::{Index, Segment};
 use crate::{Entry, SnapshotMarker, WalBug};
 use bytes::Bytes;
-use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
+use support::seeded_bugs::seeded_bug;
 
 /// The log as far as it has been read.
 pub(crate) struct ReplayState {

@@ -2,12 +2,12 @@
 
 use crate::bootstrap::Error;
 use crate::bootstrap::bump::{catalog, revision_bump};
-use crate::{Location, Reader, Target};
-use state_machine::membership::{Cluster, Member};
-use model::ClusterId;
 use crate::restore::{Context, Event, Request};
+use crate::{Location, Reader, Target};
+use model::ClusterId;
 use startup::Restored;
 use startup::data_dir::{NewMember, NextRevision, Staging, StoreOpener, log_progress};
+use state_machine::membership::{Cluster, Member};
 use tracing::{info, warn};
 
 /// Returns the members of the cluster whose state [`stage`] would restore; none if the backup does not name them.

@@ -2,8 +2,8 @@
 
 use crate::bugs::UploadBug;
 use crate::{Catalog, Object, SnapshotName, Timeline};
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Evidence about a base snapshot beyond its name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -4,9 +4,9 @@ use crate::applied::clock::SKEW_MAX_MS;
 use crate::bugs::UploadBug;
 use crate::format::item::{Item, Kind, Listed, MembersName};
 use crate::{Conflict, Extent, RestorableRange, SegmentName, SnapshotName, Timeline, TimelineObjects, Usage};
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time for which a listing may lack a new object. Network file systems cache directories.
 pub(crate) const LISTING_DELAY: Duration = Duration::from_secs(10);

@@ -8,8 +8,8 @@ use crate::bugs::HistoryBug;
 use crate::format::item::{Item, Kind, Untimed};
 use crate::{Point, Timeline, TimelineObjects};
 use state_machine::lineage::{Lineage, Relation};
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
+use support::seeded_bugs::seeded_bug;
 
 /// The facts of a listing that a [`crate::Catalog`] lacks: the use of the timelines, and the spans without times.
 #[derive(Clone, Debug, Default)]

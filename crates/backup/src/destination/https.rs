@@ -3,13 +3,13 @@
 use crate::destination::progress::transfer_time;
 use crate::{Error, Result};
 use async_trait::async_trait;
-use rpc_client::{Tls, tls_config};
 use object_store::ClientConfigKey;
 use object_store::client::{
     ClientOptions, HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
     HttpService,
 };
 use reqwest::{NoProxy, Proxy};
+use rpc_client::{Tls, tls_config};
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -8,8 +8,8 @@ use crate::applied::timing::{Barrier, DELAY_MAX};
 use crate::bugs::HistoryBug;
 use crate::format::claim::{Claim, entries};
 use crate::format::item::Untimed;
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time between two read barriers.
 const BARRIER_INTERVAL: Duration = Duration::from_secs(1);

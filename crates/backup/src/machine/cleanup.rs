@@ -10,8 +10,8 @@ use crate::bugs::{HistoryBug, UploadBug};
 use crate::catalog::inventory::{Contents, Inventory, LISTING_DELAY, Verdict};
 use crate::format::item::{Item, Kind};
 use crate::{Catalog, SegmentName, SnapshotEvidence, Timeline, expired_objects};
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time for which a replaced segment or claim stays, so that listings, restores and claims that have begun find it.
 const GRACE: Duration = Duration::from_secs(60);

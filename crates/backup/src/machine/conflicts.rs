@@ -7,8 +7,8 @@ use super::operation::{Lane, Operation};
 use crate::bugs::HistoryBug;
 use crate::format::item::Kind;
 use crate::{Conflict, Extent, Timeline};
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time for which this member waits for a proof about a timeline that keeps a restore from returning its writes.
 const PROOF_WAIT: Duration = Duration::from_secs(30);

@@ -11,8 +11,8 @@ use crate::Point;
 use crate::applied::state::{Health, RestorablePoint};
 use crate::bugs::UploadBug;
 use crate::catalog::inventory::Contents;
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Returns the newest restorable state that is proven to be one of this member.
 fn proven_point(contents: &Contents, position: Position) -> Option<Point> {

@@ -9,9 +9,9 @@ use crate::bugs::HistoryBug;
 use crate::catalog::inventory::Contents;
 use crate::{SegmentName, Timeline};
 use state_machine::lineage::{Lineage, Relation};
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time for which a member with a leader may fail to prove more of its timeline.
 const DOUBT_MAX: Duration = Duration::from_secs(10);

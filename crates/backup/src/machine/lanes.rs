@@ -3,9 +3,9 @@
 use super::operation::{Action, Lane, Operation};
 use crate::bugs::UploadBug;
 use crate::{Notice, Options};
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 use support::Backoff;
+use support::seeded_bugs::seeded_bug;
 
 /// Longest pause after failed requests.
 const BACKOFF_MAX: Duration = Duration::from_secs(30);

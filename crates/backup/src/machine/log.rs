@@ -15,9 +15,9 @@ use crate::format::claim::Claim;
 use crate::format::item::{Kind, Untimed};
 use crate::{Segment, SegmentName, Timeline};
 use bytes::Bytes;
-use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Greatest age of the position at the response to a claim. After a longer time, the claim of another member for the same
 /// index may have been deleted.

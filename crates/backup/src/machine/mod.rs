@@ -37,10 +37,10 @@ use history::{Exit, History};
 use lanes::{Lanes, Running};
 use listing::Listings;
 use log::{Log, POSITION_VALID};
-use support::seeded_bugs::seeded_bug;
 use snapshots::Snapshots;
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use takeover::Takeover;
 
 /// Time limit for the upload of the last entries when the member stops.

@@ -7,8 +7,8 @@ use super::operation::{Lane, Operation};
 use crate::bugs::UploadBug;
 use crate::format::item::Kind;
 use crate::{SnapshotName, Timeline};
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time after which an applied entry that is not in the buffer counts as part of an installed snapshot.
 pub(super) const APPEND_WAIT: Duration = Duration::from_secs(2);

@@ -10,8 +10,8 @@ use super::operation::Lane;
 use crate::Role;
 use crate::bugs::UploadBug;
 use crate::format::item::{Kind, Listed};
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time beyond the interval for which the first candidate lets an entry wait.
 const TAKEOVER_DELAY: Duration = Duration::from_secs(3);

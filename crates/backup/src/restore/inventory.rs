@@ -3,8 +3,8 @@
 use crate::restore::continuity::{Names, is_other_history};
 use crate::restore::{Context, Error, Event, MarkBug, Replay, Result};
 use crate::{Catalog, Object, SegmentName, Target, Timeline, TimelineObjects, Usage};
-use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
+use support::seeded_bugs::seeded_bug;
 
 /// Parses the paths and sizes of a listing.
 pub(crate) fn parse(sizes: &BTreeMap<String, u64>) -> (Catalog, Usage) {

@@ -3,16 +3,16 @@
 //! The result must equal the restore of a snapshot file of the same state: the members of one cluster can take either way.
 
 use crate::restore::MemberStoreBug;
-use snapshot::{Error, Restored, Result};
 use model::{KeyRange, Revision};
 use mvcc::{Read, Store};
-use support::seeded_bugs::seeded_bug;
+use snapshot::{Error, Restored, Result};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
 use storage::{Backend, Batch, ColumnFamily};
+use support::seeded_bugs::seeded_bug;
 
 /// Prefixes of the rows of `meta` that outlive their cluster.
 const KEPT_META: [&[u8]; 4] = [

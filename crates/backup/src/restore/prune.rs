@@ -8,8 +8,8 @@ use crate::restore::{Error, Request, RestoreBug, Result};
 use crate::{
     Catalog, Conflict, Extent, Object, PlanError, Reader, SegmentName, SnapshotName, Target, Timeline, Usage,
 };
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
+use support::seeded_bugs::seeded_bug;
 
 /// Returns the objects that no state within the retention needs, with their sizes. Considers only one timeline: `only`,
 /// or the one that a restore of the newest state would use.

@@ -3,11 +3,10 @@
 use crate::restore::continuity::{Head, link_after};
 use crate::restore::member_store::{move_store, replace_cluster};
 use crate::restore::{Context, Error, Event, MemberStoreBug, RestoreBug, Result, UsersBug};
-use state_machine::{Client, StateMachine};
 use crate::{Entry, KvHash, Object, Point, SnapshotName, Target, Timeline};
-use snapshot::{BboltReader, Restored, Steps};
 use model::{ClusterId, LogIndex, MemberId, Term};
-use support::seeded_bugs::seeded_bug;
+use snapshot::{BboltReader, Restored, Steps};
+use state_machine::{Client, StateMachine};
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::ops::Bound;
@@ -15,6 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::{Backend, Batch, ColumnFamily, Snapshot};
+use support::seeded_bugs::seeded_bug;
 use tempfile::TempDir;
 
 /// Entries that are applied in one batch.
@@ -88,7 +88,8 @@ impl Replay {
         let version = database.storage_version().map_err(unreadable)?;
         drop(database);
         std::fs::remove_file(&path).map_err(local)?;
-        let tokens = state_machine::auth::Tokens::open("", Duration::ZERO).map_err(|error| Error::store(&error))?;
+        let tokens =
+            state_machine::auth::Tokens::open("", Duration::ZERO).map_err(|error| Error::store(&error))?;
         let options = state_machine::Options {
             cluster: ClusterId(timeline.cluster),
             quota_bytes: None,
@@ -198,7 +199,10 @@ impl Replay {
                 return Ok(true);
             }
             let (index, term) = (LogIndex(entry.index), Term(entry.term));
-            let command = entry.command.clone().map(|data| state_machine::decode_entry(index, data));
+            let command = entry
+                .command
+                .clone()
+                .map(|data| state_machine::decode_entry(index, data));
             match command.transpose().map(Option::flatten) {
                 Ok(Some(command)) => drop(self.machine.apply(index, term, &command, Client::None)?),
                 Ok(None) => self.machine.skip(index, term)?,

@@ -9,8 +9,8 @@ use crate::{
     Catalog, Conflict, Extent, PlanError, Point, Reader, Target, Timeline, TimelineObjects, Usage,
     format_time,
 };
-use support::seeded_bugs::seeded_bug;
 use std::fmt;
+use support::seeded_bugs::seeded_bug;
 
 /// The state to restore.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

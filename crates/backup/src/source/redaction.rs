@@ -6,8 +6,8 @@
 
 use model::RequestKind;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
-use support::seeded_bugs::seeded_bug;
 use std::ops::Range;
+use support::seeded_bugs::seeded_bug;
 
 /// The field `simple_token` of `InternalAuthenticateRequest`.
 const SECRET_FIELD: u32 = 3;

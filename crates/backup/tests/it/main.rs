@@ -3,5 +3,5 @@
 mod catalog;
 mod faulty;
 mod pruning;
-mod uploads;
 mod restore;
+mod uploads;

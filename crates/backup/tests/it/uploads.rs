@@ -320,9 +320,7 @@ async fn a_lost_snapshot_is_replaced() {
     setup.apply(9);
     setup.wait_restorable(9).await;
     let listing = destination(&store).list().await.unwrap();
-    let objects = listing
-        .iter()
-        .filter_map(|(path, _)| backup::Object::parse(path));
+    let objects = listing.iter().filter_map(|(path, _)| backup::Object::parse(path));
     let snapshots: Vec<_> = objects
         .filter(|object| matches!(object, backup::Object::Snapshot(..)))
         .collect();

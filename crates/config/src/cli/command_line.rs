@@ -49,7 +49,8 @@ impl CommandLineError {
             }
             CommandLineError::Settings(error) => {
                 // Logging is not configured yet; this is its default.
-                if let Ok(options) = telemetry::logging::Options::new("info", "json", vec!["default".into()]) {
+                if let Ok(options) = telemetry::logging::Options::new("info", "json", vec!["default".into()])
+                {
                     let _ = telemetry::logging::init(&options);
                 }
                 tracing::warn!(error, "failed to verify flags");

@@ -1,10 +1,10 @@
 //! An OpenTelemetry collector as the output of the audit log.
 
+use serde::Deserialize;
+use std::io::{self, Write};
 use telemetry::otlp::log_messages::LogRecord;
 use telemetry::otlp::messages::{AnyValue, Value};
 use telemetry::otlp::{LogExporter, text_attribute};
-use serde::Deserialize;
-use std::io::{self, Write};
 
 /// Longer texts are cut. Collectors reject requests above 4 MiB by default, so one client could otherwise remove a
 /// whole batch from the log.

@@ -2,12 +2,12 @@
 
 use crate::sections::audit_otlp::CollectorOutput;
 use gateway::audit::{Level, OpenOutput, Options, Policy, RequestType, Rule};
-use telemetry::logging::LogFile;
-use telemetry::logging::rotation::Rotation;
 use serde::Deserialize;
 use std::io;
 use std::sync::Arc;
 use support::SettingsError;
+use telemetry::logging::LogFile;
+use telemetry::logging::rotation::Rotation;
 
 /// Settings of the audit log.
 #[derive(Clone, PartialEq, Debug)]

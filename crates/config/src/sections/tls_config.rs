@@ -3,8 +3,8 @@
 use crate::flag::Values;
 use crate::settings::SettingsError;
 use crate::value;
-use std::path::PathBuf;
 use net::tls::{AllowedNames, KeyPairPaths, Options, Protocol};
+use std::path::PathBuf;
 
 /// TLS settings of a member.
 #[derive(Clone, Debug, Default)]

@@ -142,8 +142,7 @@ fn outages_name_existing_sections_of_the_manual() {
             let (page, rest) = reference.split_once('#').unwrap();
             let anchor = rest.split(['.', '\n']).next().unwrap();
             let title = format!("# {}\n", anchor.replace('-', " "));
-            let page =
-                std::fs::read_to_string(format!("{}/../../docs/{page}", env!("CARGO_MANIFEST_DIR")));
+            let page = std::fs::read_to_string(format!("{}/../../docs/{page}", env!("CARGO_MANIFEST_DIR")));
             let page = page.unwrap().to_lowercase();
             assert!(page.contains(&title), "{reference}");
         }

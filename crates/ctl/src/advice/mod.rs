@@ -4,9 +4,9 @@ mod tls_probe;
 
 use crate::context::Context;
 use crate::exit::Failure;
+use model::{Rejection, sentences};
 use rpc_client::pb::etcdserverpb::StatusRequest;
 use rpc_client::{Client, ConnectionFailure, Error, Outcome};
-use model::{Rejection, sentences};
 use std::time::Duration;
 
 /// Time limit for asking an endpoint about its state after a timeout.

@@ -3,8 +3,8 @@
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::print::{Format, Summary, console};
-use rpc_client::Client;
 use prost::Message;
+use rpc_client::Client;
 
 /// Returns the failure of a request to the service.
 pub fn failure(error: rpc_client::Error) -> Failure {

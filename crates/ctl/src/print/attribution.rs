@@ -3,10 +3,10 @@
 use super::age::period;
 use super::console::{columns, padded, printable, time};
 use crate::go;
-use rpc_client::pb::quorate::attribution::v1::*;
-use rpc_client::pb::quorate::console::v1::{LockClaim, LockQueue};
 use lease::lock::Queue;
 use model::{LeaseId, service_prefix};
+use rpc_client::pb::quorate::attribution::v1::*;
+use rpc_client::pb::quorate::console::v1::{LockClaim, LockQueue};
 use std::collections::{BTreeMap, HashMap};
 
 const UNKNOWN: &str = "unknown";

@@ -2,16 +2,16 @@
 
 use crate::exit::report::{Failure, Result};
 use crate::go;
+use prost::Message;
+use prost_reflect::{DescriptorPool, DynamicMessage, SerializeOptions};
 use rpc_client::kv;
 use rpc_client::pb::mvccpb::event::EventType;
 use rpc_client::pb::quorate::console::v1::*;
-use prost::Message;
-use prost_reflect::{DescriptorPool, DynamicMessage, SerializeOptions};
-use support::quoting::escape;
 use serde::{Serialize, Serializer};
 use similar::TextDiff;
 use std::fmt::Write;
 use std::time::Duration;
+use support::quoting::escape;
 
 /// Time for comparing two values. After that, the result is correct but longer than necessary.
 const DIFF_TIME: Duration = Duration::from_millis(200);

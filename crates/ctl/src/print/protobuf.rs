@@ -3,8 +3,8 @@
 use super::format::Format;
 use super::report::Report;
 use crate::exit::report::Result;
-use rpc_client::pb::etcdserverpb::ResponseHeader;
 use prost::Message;
+use rpc_client::pb::etcdserverpb::ResponseHeader;
 
 pub(super) fn render(report: &Report) -> Result<Vec<u8>> {
     let bytes = match report {

@@ -6,10 +6,10 @@ use super::screen::{Content, Data, Screen};
 use crate::print::age;
 use crate::print::console::{printable, wrapped};
 use bytes::Bytes;
-use rpc_client::kv;
-use rpc_client::pb::quorate::console::v1::OverviewResponse;
 use freshness::Age;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
+use rpc_client::kv;
+use rpc_client::pb::quorate::console::v1::OverviewResponse;
 
 /// Something to do outside of the state.
 #[derive(Clone, PartialEq, Debug)]

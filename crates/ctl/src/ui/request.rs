@@ -7,6 +7,7 @@ use crate::command::console::failure;
 use crate::command::exploration::tree;
 use crate::exit::Failure;
 use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
 use rpc_client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use rpc_client::pb::etcdserverpb::request_op::Request as Op;
 use rpc_client::pb::etcdserverpb::{
@@ -15,7 +16,6 @@ use rpc_client::pb::etcdserverpb::{
 };
 use rpc_client::pb::quorate::console::v1::*;
 use rpc_client::{Client, Outcome};
-use futures::{StreamExt, TryStreamExt};
 
 /// Number of rows that a screen loads.
 const ROWS_MAX: i64 = 10_000;

@@ -4,11 +4,11 @@ use super::app::{App, Input};
 use super::screen::{Content, Screen};
 use crate::print::age::period;
 use crate::print::console::{columns, padded, printable};
-use rpc_client::pb::quorate::console::v1::problem::Severity;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout};
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::{Line, Span};
+use rpc_client::pb::quorate::console::v1::problem::Severity;
 
 const HINTS: &str = "Enter open   Esc back   / search   : command   ? help   q quit";
 

@@ -1,9 +1,9 @@
 //! The methods of the JSON API that the pages use.
 
 use super::json::{CallError, Codec, UNIMPLEMENTED};
-use rpc_client::Client;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use rpc_client::Client;
 
 /// Response to a call.
 pub enum Reply {

@@ -1,12 +1,12 @@
 //! One watch over a WebSocket.
 
 use super::json::{CallError, Codec, INVALID_ARGUMENT};
-use rpc_client::Client;
-use rpc_client::pb::etcdserverpb::WatchRequest;
-use rpc_client::pb::etcdserverpb::watch_request::RequestUnion;
 use futures::{SinkExt, StreamExt};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::WatchRequest;
+use rpc_client::pb::etcdserverpb::watch_request::RequestUnion;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::Role;

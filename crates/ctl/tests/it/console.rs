@@ -1,9 +1,9 @@
 //! Output of the commands that use the console service.
 
-use rpc_client::pb::mvccpb::Event;
-use rpc_client::pb::quorate::console::v1::*;
 use ctl::print::console::{difference, history_change, json, search_match, tree};
 use ctl::print::top;
+use rpc_client::pb::mvccpb::Event;
+use rpc_client::pb::quorate::console::v1::*;
 
 fn kv(key: &[u8], revision: i64, version: i64) -> bytes::Bytes {
     model::encode_key_value(key, revision, revision, version, b"", 0)

@@ -3,12 +3,12 @@
 //! `UPDATE_GOLDENFILES=1 cargo test -p ctl` records it again. Read it before committing.
 
 use bytes::Bytes;
+use ctl::print::{Format, Health, Printer, Report};
+use prost::Message;
 use rpc_client::pb::authpb::Permission;
 use rpc_client::pb::etcdserverpb::response_op::Response;
 use rpc_client::pb::etcdserverpb::*;
 use rpc_client::pb::mvccpb::{Event, KeyValue};
-use ctl::print::{Format, Health, Printer, Report};
-use prost::Message;
 use std::time::Duration;
 
 fn header() -> Option<ResponseHeader> {

@@ -1,13 +1,13 @@
 //! Screens of `ui`, as golden files, and its reaction to keys.
 
-use rpc_client::pb::mvccpb::Event;
-use rpc_client::pb::quorate::console::v1::*;
 use ctl::ui::app::{App, Change as Write, Effect, Version};
 use ctl::ui::screen::{Data, Screen};
 use ctl::ui::view;
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
+use rpc_client::pb::mvccpb::Event;
+use rpc_client::pb::quorate::console::v1::*;
 
 fn press(app: &mut App, keys: &str) -> Vec<Effect> {
     let mut effects = Vec::new();

@@ -6,8 +6,8 @@ use crate::shared::Shared;
 use crate::shared::caller::Credentials;
 use crate::status::rejected;
 use api::methods::{Permission, Rpc};
-use state_machine::auth::Principal;
 use http::request::Parts;
+use state_machine::auth::Principal;
 use tonic::Status;
 
 /// Returns whether the callers of a method are checked here.

@@ -3,9 +3,9 @@
 use crate::shared::Shared;
 use api::methods::Rpc;
 use api::status::{canonical_name, code_name};
-use telemetry::traces::{CallSpan, Kind, Span, Tracer, Value};
 use node::RequestStats;
 use std::time::{Duration, SystemTime};
+use telemetry::traces::{CallSpan, Kind, Span, Tracer, Value};
 use tonic::Code;
 
 /// Bytes that are recorded of a key.

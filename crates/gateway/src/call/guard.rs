@@ -8,10 +8,10 @@ use admission::memory::ConnectionMemory;
 use api::methods::{Effect, Kind, Rpc};
 use api::outcome::Outcome;
 use console::pb::SlowRequest;
-use telemetry::traces::{CallSpan, RemoteParent, SpanContext};
 use node::RequestStats;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use telemetry::traces::{CallSpan, RemoteParent, SpanContext};
 use tonic::Code;
 
 /// Records the metrics of one call, however it ends. A call that is dropped counts as cancelled by its client.

@@ -7,9 +7,9 @@ use crate::shared::caller::{Credentials, stream_principal};
 use crate::shared::{Shared, request_keys};
 use crate::status::rejected;
 use api::methods::{Permission, Rpc};
-use state_machine::auth::AuthSnapshot;
 use model::{KeyRange, Rejection};
 use node::Caller;
+use state_machine::auth::AuthSnapshot;
 use std::sync::{Arc, Weak};
 use tonic::Status;
 

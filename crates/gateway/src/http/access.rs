@@ -7,9 +7,9 @@ use crate::call::response_body::ResponseBody;
 use crate::options::Options;
 use crate::shared::Shared;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri, header};
+use std::net::IpAddr;
 use support::quoting::Name;
 use telemetry::rejections::{Kind, Rejected, User, quote_key};
-use std::net::IpAddr;
 use url::Url;
 
 /// Room for the longest host name of DNS, with a scheme and a port.

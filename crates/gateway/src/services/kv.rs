@@ -11,15 +11,15 @@ use admission::client_identity::ClientIdentity;
 use admission::memory::ConnectionMemory;
 use api::etcdserverpb::kv_server;
 use api::outcome::Outcome;
-use state_machine::{txn, validate};
-use node::attribution::Usage;
 use futures::StreamExt;
 use model::Rejection;
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::range_request::SortTarget;
 use mvcc::ReadMemory;
 use node::Caller;
+use node::attribution::Usage;
 use prost::Message;
+use state_machine::{txn, validate};
 use std::sync::Arc;
 use tonic::{Request, Response, Status, async_trait};
 

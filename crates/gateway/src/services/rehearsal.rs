@@ -1,9 +1,9 @@
 //! Tells previews and dry runs whether a transaction would be accepted. The module `import::prefix` describes their question.
 
 use crate::shared::Shared;
-use state_machine::validate;
 use model::pb::etcdserverpb::TxnRequest;
 use node::Caller;
+use state_machine::validate;
 
 /// Returns the error that the transaction would get, or `None` if the request is no such question.
 pub(super) fn answer(shared: &Shared, request: &TxnRequest, caller: &Caller) -> Option<node::Result<()>> {

@@ -2,13 +2,13 @@
 //!
 //! Without these options, a call has no [`CallAccount`], which is all that the hot path checks.
 
+use crate::audit::{AuditLog, AuditedCall};
 use crate::error::Error;
 use crate::options::Options;
 use admission::client_identity::ClientIdentity;
 use admission::client_limits::{ClientLimiter, LimitedClient, OpenWatches};
 use api::methods::{Quota, Rpc};
 use api::outcome::Outcome;
-use crate::audit::{AuditLog, AuditedCall};
 use model::pb::etcdserverpb as pb;
 use prometheus::Registry;
 use std::sync::Arc;

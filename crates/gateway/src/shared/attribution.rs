@@ -3,11 +3,11 @@
 use super::Shared;
 use admission::client_identity::ClientIdentity;
 use api::outcome::Outcome;
-use node::attribution::{LeaseClient, Load, Sampler, Source, Usage, pb};
 use bytes::Bytes;
 use model::LeaseId;
 use model::pb::mvccpb::Event;
 use node::RequestStats;
+use node::attribution::{LeaseClient, Load, Sampler, Source, Usage, pb};
 use parking_lot::Mutex;
 use prost::Message;
 use std::cell::Cell;

@@ -7,9 +7,9 @@ use crate::transport::refusal::refusal;
 use admission::client_identity::CertificateName;
 use api::methods::{Quorum, Rpc};
 use api::status_login;
-use state_machine::auth::{AuthSnapshot, Principal};
 use model::Rejection;
 use node::Caller;
+use state_machine::auth::{AuthSnapshot, Principal};
 use std::sync::Arc;
 use tonic::Status;
 

@@ -6,9 +6,9 @@
 use super::Shared;
 use super::caller::Credentials;
 use crate::status::rejected;
-use state_machine::auth::{AuthSnapshot, Principal};
 use model::Rejection;
 use node::Caller;
+use state_machine::auth::{AuthSnapshot, Principal};
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;

@@ -7,9 +7,9 @@
 //! back is disconnected again after five seconds, in case another of its endpoints has a leader by then.
 
 use api::methods::Rpc;
-use support::fair_table::FairQueue;
 use std::net::IpAddr;
 use std::time::Duration;
+use support::fair_table::FairQueue;
 use tokio::time::Instant;
 
 /// Time within which a call returns. gRPC pauses for one second after a failed connection, and for 1.6 after the next.

@@ -6,11 +6,11 @@ use api::methods::Rpc;
 use api::status::code_name;
 use bytes::Bytes;
 use console::pb::{SlowRequest, Stage};
-use support::fair_table::FairQueue;
 use node::RequestStats;
 use parking_lot::Mutex;
 use std::fmt::Write;
 use std::time::{Duration, SystemTime};
+use support::fair_table::FairQueue;
 use tonic::Code;
 
 /// Number of requests that are kept.

@@ -9,9 +9,9 @@ use admission::client_identity::{CertificateName, ClientIdentity};
 use admission::memory::{Charge, ConnectionMemory, MemoryAccount};
 use monitor::{CertificateUse, ClientCertificates};
 use parking_lot::Mutex;
-use telemetry::rejections::Rejections;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use telemetry::rejections::Rejections;
 use tokio::sync::watch;
 
 /// Phase of the shutdown.

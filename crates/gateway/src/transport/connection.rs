@@ -12,10 +12,10 @@ use crate::socket::{Accepted, AllowedProtocols, ClientCertificate, Handshake, So
 use admission::client_identity::ClientIdentity;
 use admission::memory::{Charge, ConnectionMemory};
 use net::SendQueue;
-use telemetry::rejections::Port;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use telemetry::rejections::Port;
 
 /// Time limit for a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,10 +1,10 @@
 //! Spans of calls.
 
 use crate::support::{Server, get, put, range, within};
-use telemetry::traces::{Kind, Span, Tracer, Value};
 use gateway::Options;
 use model::pb::etcdserverpb as pb;
 use std::sync::Arc;
+use telemetry::traces::{Kind, Span, Tracer, Value};
 use tonic::Request;
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";

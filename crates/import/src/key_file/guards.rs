@@ -2,12 +2,12 @@
 
 use crate::key_file::ImportBug;
 use crate::key_file::contents::Contents;
+use crate::prefix::{CallError, History, Kv, Plan, Revisions, RunError, Scope, quote};
 use bytes::Bytes;
 use model::pb::etcdserverpb::RangeRequest;
 use model::{KeyRange, Rejection};
-use crate::prefix::{CallError, History, Kv, Plan, Revisions, RunError, Scope, quote};
-use support::seeded_bugs::seeded_bug;
 use std::io;
+use support::seeded_bugs::seeded_bug;
 use thiserror::Error;
 
 /// Keys whose history is searched at once.

@@ -1,9 +1,9 @@
 //! The entries of a JSON list of keys and values. Their other fields tell who wrote them, and so what is base64.
 
 use crate::key_file::contents::{Builder, KVS};
+use crate::prefix::quote;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use document::json::Record;
-use crate::prefix::quote;
 use serde_json::Value;
 use std::io::{Error, Result};
 

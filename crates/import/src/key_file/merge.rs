@@ -4,11 +4,11 @@ use crate::key_file::ImportBug;
 use crate::key_file::contents::Contents;
 use crate::key_file::options::Options;
 use crate::key_file::read::Empty;
-use bytes::Bytes;
 use crate::prefix::{Kv, Sorter, quote};
-use support::seeded_bugs::seeded_bug;
+use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::io::{Error, Result};
+use support::seeded_bugs::seeded_bug;
 
 /// Collects the keys of several files, none of which has to stay open.
 pub struct Merger {

@@ -1,7 +1,7 @@
 //! How a file is to be read.
 
-use document::{Format, Layout};
 use crate::prefix::TempFiles;
+use document::{Format, Layout};
 use std::path::PathBuf;
 
 /// What becomes of a nested document.

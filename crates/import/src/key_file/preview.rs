@@ -1,9 +1,9 @@
 //! The console's import: the steps of `quoratectl import --dry-run`, with a result that fits in memory.
 
 use crate::key_file::upload::Upload;
+use crate::prefix::{Cluster, Difference, Plan, RunError, Scope};
 use bytes::Bytes;
 use model::pb::quorate::attribution::v1::{ImportChange, PreviewImportResponse};
-use crate::prefix::{Cluster, Difference, Plan, RunError, Scope};
 use std::io;
 use std::path::Path;
 use thiserror::Error;

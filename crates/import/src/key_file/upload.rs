@@ -8,11 +8,11 @@ use crate::key_file::contents::Contents;
 use crate::key_file::options::{Nesting, Options};
 use crate::key_file::preview::{PreviewError, Reserve, TOO_LARGE, WORKING_BYTES};
 use crate::key_file::read::read;
+use crate::prefix::{Kv, TempFiles};
 use bytes::{Buf, Bytes};
 use flate2::read::GzDecoder;
 use model::KeyRange;
 use model::pb::quorate::attribution::v1::{ImportChange, PreviewImportRequest};
-use crate::prefix::{Kv, TempFiles};
 use std::io::{self, Error, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 

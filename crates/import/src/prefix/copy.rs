@@ -8,10 +8,10 @@ use crate::prefix::{Action, Policy, PrefixBug, Revisions};
 use bytes::Bytes;
 use model::KeyRange;
 use mvcc::{Kv, Read};
-use support::seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 use std::io;
 use std::ops::ControlFlow;
+use support::seeded_bugs::seeded_bug;
 
 /// Writes in one transaction. Servers accept 128 by default.
 const BATCH_WRITES: usize = 64;

@@ -6,8 +6,8 @@ use crate::prefix::rehearsal::Rehearsal;
 use crate::prefix::{Action, Plan, PlanBug, Revisions, probes};
 use bytes::Bytes;
 use model::Rejection;
-use support::seeded_bugs::seeded_bug;
 use std::io;
+use support::seeded_bugs::seeded_bug;
 
 /// What servers charge against their quota for a put, besides its key and value.
 const PUT_OVERHEAD_BYTES: u64 = 256;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use model::pb::etcdserverpb::RangeRequest;
 use model::{KeyRange, Rejection};
 use mvcc::Kv;
-use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
+use support::seeded_bugs::seeded_bug;
 
 /// Keys in the first page, when the size of the values is still unknown.
 const FIRST_PAGE_KEYS: usize = 32;

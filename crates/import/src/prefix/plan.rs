@@ -12,9 +12,9 @@ use crate::prefix::{Action, PlanBug, Revisions, TempFiles, UndoBug, probes};
 use bytes::Bytes;
 use model::{ChangeTag, KeyRange};
 use mvcc::Kv;
-use support::seeded_bugs::seeded_bug;
 use std::io;
 use std::path::PathBuf;
+use support::seeded_bugs::seeded_bug;
 
 /// The default request limit of servers, less room for the header of the log entry.
 const ATOMIC_BYTES_MAX: usize = (1536 - 4) << 10;

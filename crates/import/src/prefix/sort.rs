@@ -4,11 +4,11 @@ use crate::prefix::spool::{CHUNK_BYTES, Reader, Spool};
 use crate::prefix::{PlanBug, TempFiles};
 use bytes::Bytes;
 use mvcc::Kv;
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
+use support::seeded_bugs::seeded_bug;
 
 /// Memory for keys that are not sorted yet.
 const BUFFER_BYTES: usize = 4 << 20;

@@ -9,9 +9,9 @@ use model::pb::etcdserverpb::RangeRequest;
 use model::pb::quorate::attribution::v1::DescribeChangeResponse;
 use model::{KeyRange, Rejection};
 use mvcc::Kv;
-use support::seeded_bugs::seeded_bug;
 use std::io;
 use std::path::Path;
+use support::seeded_bugs::seeded_bug;
 use thiserror::Error;
 
 /// Receives the previous version of a key, and its new one. A deletion has version 0.

@@ -5,11 +5,11 @@ use crate::cluster::preflight::{self, Finding, Preflight};
 use crate::cluster::replica;
 use crate::sockets::listeners;
 use anyhow::{Context, anyhow};
-use rpc_client::Client;
 use config::Config;
-use state_machine::membership::InitialCluster;
 use model::pb::etcdserverpb::AuthRoleListRequest;
 use peer::Connector;
+use rpc_client::Client;
+use state_machine::membership::InitialCluster;
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -3,10 +3,10 @@
 use super::Report;
 use anyhow::{Context, bail, ensure};
 use config::Config;
-use telemetry::logging::Output;
 use rustix::fs::{Access, access, statvfs};
 use std::path::Path;
 use support::member_dir;
+use telemetry::logging::Output;
 
 /// Returns whether the data directory has a member.
 pub fn check(config: &Config, report: &mut Report) -> bool {

@@ -6,8 +6,8 @@ use crate::cluster::peer_urls;
 use anyhow::{Context, bail};
 use config::Config;
 use config::address::texts;
-use state_machine::membership::{Cluster, InitialCluster};
 use model::MemberId;
+use state_machine::membership::{Cluster, InitialCluster};
 
 pub use config::discover::{RegistryOptions, Source};
 

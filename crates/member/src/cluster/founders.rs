@@ -3,9 +3,9 @@
 use crate::sockets::listeners;
 use config::Config;
 use futures::future::join_all;
-use state_machine::membership::InitialCluster;
 use peer::Prober;
 use startup::Network;
+use state_machine::membership::InitialCluster;
 use std::time::Duration;
 use tokio::time::timeout;
 

@@ -5,11 +5,11 @@
 
 use anyhow::{Context, bail};
 use config::Config;
-use state_machine::membership::Version;
 use node::{Bootstrap, DataComparison, Handle};
-use peer::{Connector, members_of, version_of};
 use peer::rafthttp::{Peers, SUPPORTED_ETCD, is_supported};
+use peer::{Connector, members_of, version_of};
 use startup::data_dir::KnownMembers;
+use state_machine::membership::Version;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tracing::{error, info, warn};

@@ -4,9 +4,9 @@ use super::voter_space::{self, VoterSpace};
 use super::{mixed_cluster, replica};
 use config::Config;
 use config::address::texts;
-use state_machine::membership::Version;
 use model::pb::etcdserverpb::Member;
 use peer::Connector;
+use state_machine::membership::Version;
 
 /// The first version of etcd that allows more than one learner.
 const HAS_MAX_LEARNERS: Version = Version::new(3, 6);

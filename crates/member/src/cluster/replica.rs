@@ -7,12 +7,12 @@
 //! nothing reaches its peer URL, it removes the entry that it has just added. After a later failure, the entry stays.
 
 use super::preflight::{self, Finding};
-use rpc_client::{Client, Options, Tls};
 use config::Config;
 use config::address::texts;
 use model::pb::etcdserverpb::{Member, MemberAddRequest, MemberRemoveRequest};
 use model::{MemberId, Rejection};
 use peer::Connector;
+use rpc_client::{Client, Options, Tls};
 use startup::{Addition, NewReplica};
 use tracing::{info, warn};
 

@@ -5,8 +5,8 @@ use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
 use model::pb::quorate::console::v1::MemberHealth;
 use model::{MemberId, Rejection};
 use node::BoxFuture;
-use peer::{Error, Reports};
 use peer::rafthttp::Peers;
+use peer::{Error, Reports};
 use std::sync::Arc;
 
 /// Connects the gateway's console with the peer transport.

@@ -1,8 +1,8 @@
 //! Connects the node with continuous backup.
 
 use anyhow::Context;
-use backup::{Archive, Key, Location, Reader, Uploader};
 use backup::source::{DestinationMarks, NodeSource, log_archive};
+use backup::{Archive, Key, Location, Reader, Uploader};
 use config::Backup;
 use futures::future::BoxFuture;
 use node::Handle;

@@ -4,6 +4,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use gateway::{Accept, PrefaceTimeout, Secure, Socket, TlsConnection};
+use net::tls::{Certificate, Resolver, RevocableStream, Revocations};
 use peer::{BoxIo, Connector, IncomingConnection};
 use std::future::Future;
 use std::io;
@@ -12,7 +13,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use net::tls::{Certificate, Resolver, RevocableStream, Revocations};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -189,7 +189,8 @@ pub struct PeerConnector {
 impl Connector for PeerConnector {
     fn connect(&self, url: Url) -> BoxFuture<'static, io::Result<BoxIo>> {
         let local = self.local;
-        let load = || Ok::<_, net::tls::Error>((self.tls.revocations()?, TlsConnector::from(self.tls.config()?)));
+        let load =
+            || Ok::<_, net::tls::Error>((self.tls.revocations()?, TlsConnector::from(self.tls.config()?)));
         let connector = url.scheme().ends_with('s').then(load);
         Box::pin(async move {
             let connector = connector.transpose().map_err(io::Error::other)?;
@@ -225,7 +226,10 @@ async fn connect_tls<S>(
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let stream = connector.connect(name, stream).await.map_err(net::tls::to_go_error)?;
+    let stream = connector
+        .connect(name, stream)
+        .await
+        .map_err(net::tls::to_go_error)?;
     let stream = revocations.guard(stream, |stream| stream.get_ref().1, to);
     Ok(Box::new(TlsErrorAdapter(stream)))
 }

@@ -2,9 +2,9 @@
 //! followed by its SHA-256.
 
 use node::attribution::SavedAuthor;
-use state_machine::lineage::{Lineage, Relation};
 use prost::Message;
 use sha2::{Digest, Sha256};
+use state_machine::lineage::{Lineage, Relation};
 
 /// More than the limits of the ledger allow.
 pub(crate) const BYTES_MAX: u64 = 16 << 20;

@@ -1,10 +1,10 @@
 //! The file that keeps the events over a restart. Nothing depends on it, so no failure here stops the member.
 
 use super::side_file;
+use crate::recent::Events;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use support::member_dir;
-use crate::recent::Events;
 
 /// The file in a data directory.
 pub(crate) struct EventsFile {

@@ -11,7 +11,13 @@ impl Event {
     pub fn of_member(time_ms: i64, happened: &MemberEvent) -> Event {
         let (kind, is_warning, description) = describe(happened);
         // Errors and paths can contain anything.
-        let mut event = event(time_ms, kind, 0, is_warning, support::quoting::escape(&description));
+        let mut event = event(
+            time_ms,
+            kind,
+            0,
+            is_warning,
+            support::quoting::escape(&description),
+        );
         event.shown.is_handover = matches!(
             happened,
             MemberEvent::TransferStarted

@@ -144,7 +144,10 @@ mod tests {
         let mut events = Events::default();
         events.add_file(&written.to_file());
         assert_eq!(events.all(), written.all());
-        assert_eq!(events.visible_to(crate::recent::Audience::User), written.all()[1..]);
+        assert_eq!(
+            events.visible_to(crate::recent::Audience::User),
+            written.all()[1..]
+        );
     }
 
     /// Fault: a full list is longer than what a member reads, or an event changes at each restart.
@@ -156,7 +159,11 @@ mod tests {
             events.record(event(time_ms, Kind::Disk, member, true, "aä".repeat(1000)));
         }
         let (user, address) = (Some("billing"), "2001:db8::1".parse().ok());
-        let client = Event::rejected_client(-1, support::fair_table::Sender { user, address }, "a".repeat(1000));
+        let client = Event::rejected_client(
+            -1,
+            support::fair_table::Sender { user, address },
+            "a".repeat(1000),
+        );
         events.record(client.at(u64::MAX));
         assert!(events.to_file().len() <= Events::FILE_BYTES_MAX);
         let unnamed = events.all().to_vec();

@@ -14,16 +14,16 @@ mod event;
 mod events;
 mod file;
 mod members;
-mod shared_events;
 mod rejections;
 mod repeats;
 mod revisions;
 mod series;
+mod shared_events;
 
 pub use changes::{Changes, ClusterState};
 pub use event::{Audience, Event};
 pub use events::Events;
 pub use members::MemberSeries;
-pub use shared_events::RecentEvents;
 pub use revisions::RevisionTimes;
 pub use series::Series;
+pub use shared_events::RecentEvents;

@@ -1,11 +1,11 @@
 //! Events about rejected clients. Only administrators may see them, and anyone can cause them.
 
 use crate::recent::event::{Event, EventList, Topic, event};
-use support::fair_table::{Sender, crowding};
 use model::pb::quorate::attribution::v1::RejectedClient;
 use model::pb::quorate::console::v1::ClusterEvent;
 use model::pb::quorate::console::v1::cluster_event::Kind;
 use std::net::IpAddr;
+use support::fair_table::{Sender, crowding};
 
 /// Who has caused an event, as far as that is needed to tell a flood from other clients.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -6,6 +6,7 @@ mod saved_authors;
 use crate::files::events_file::EventsFile;
 use crate::gauges::Gauges;
 use crate::monitor::Monitor;
+use crate::recent::{ClusterState, Event};
 use crate::system::{disk, time_ms};
 use crate::{services, status};
 use console::pb::ClientLoad;
@@ -15,7 +16,6 @@ use saved_authors::SavedAuthors;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use crate::recent::{ClusterState, Event};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 

@@ -8,11 +8,11 @@ mod census;
 mod tests;
 
 use crate::monitor::Monitor;
-use node::attribution::pb::leased_key::Origin;
 use census::Census;
 pub(crate) use census::Services;
 use model::KeyRange;
 use mvcc::{FoundVersion, Read};
+use node::attribution::pb::leased_key::Origin;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;

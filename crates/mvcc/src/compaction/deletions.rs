@@ -8,9 +8,9 @@ use super::spans::{self, Span, SpanSet};
 use crate::{Error, HistoryGapBug, Result};
 use bytes::Bytes;
 use model::{KeyRange, Revision};
-use support::seeded_bugs::seeded_bug;
 use std::cmp::Reverse;
 use storage::{Batch, ColumnFamily, Snapshot};
+use support::seeded_bugs::seeded_bug;
 
 /// Key of the [`Extent`], and prefix of the numbered rows.
 const KEY: &[u8] = b"mvcc/deleted";

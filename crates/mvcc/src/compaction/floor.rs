@@ -14,8 +14,8 @@
 use crate::format::meta::{CompactionProgress, StoreMeta};
 use crate::{HistoryGapBug, Result};
 use model::Revision;
-use support::seeded_bugs::seeded_bug;
 use storage::{Batch, ColumnFamily, Snapshot};
+use support::seeded_bugs::seeded_bug;
 
 const FLOOR_KEY: &[u8] = b"mvcc/floor";
 

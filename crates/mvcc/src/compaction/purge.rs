@@ -18,10 +18,10 @@ use super::retained::Retained;
 use crate::format::meta::{COMPACTION_PROGRESS_KEY, CompactionProgress};
 use crate::{MvccBug, Result, Store};
 use model::RevisionKey;
-use support::seeded_bugs::seeded_bug;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use storage::{Backend, ColumnFamily, KeyFilter};
+use support::seeded_bugs::seeded_bug;
 
 /// A pass reads all keys. It begins when the bytes in use, divided by this, have become obsolete since the last one.
 const OBSOLETE_DIVISOR: u64 = 4;

@@ -4,9 +4,9 @@ use super::retained::Retained;
 use crate::MvccBug;
 use bytes::Bytes;
 use model::RevisionKey;
-use support::seeded_bugs::seeded_bug;
 use std::ops::RangeInclusive;
 use storage::Extent;
+use support::seeded_bugs::seeded_bug;
 
 /// Neighbours are rewritten together, up to this size, so that their remains do not become many small extents.
 const REWRITE_BYTES_MAX: u64 = 64 << 20;

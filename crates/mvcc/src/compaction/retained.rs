@@ -9,10 +9,10 @@ use crate::format::meta::CompactionProgress;
 use crate::format::{ALL_ROWS, LogRow, Row, log_revision};
 use crate::{MvccBug, Result, Sizes};
 use model::{EventKind, Revision, RevisionKey};
-use support::seeded_bugs::seeded_bug;
 use std::ops::Bound;
 use storage::rows::RowVisitor;
 use storage::{ColumnFamily, Snapshot};
+use support::seeded_bugs::seeded_bug;
 
 /// The log records that compaction has not removed.
 #[derive(Default)]

@@ -15,12 +15,12 @@ use crate::history::chains::KeyHistory;
 use crate::{HistoryGapBug, Result, View};
 use bytes::Bytes;
 use model::{KeyRange, Revision, RevisionKey};
-use support::seeded_bugs::seeded_bug;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Bound;
 use std::sync::Arc;
 use storage::ColumnFamily;
+use support::seeded_bugs::seeded_bug;
 
 /// A search of one view for many watchers, in steps.
 #[doc(hidden)]

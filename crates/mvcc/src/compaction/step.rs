@@ -20,11 +20,11 @@ use crate::maintenance::hash;
 use crate::{HashKv, MvccBug, Result, Sizes, Store, UsageChanges, View};
 use bytes::Bytes;
 use model::{EventKind, Revision, RevisionKey};
-use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use storage::{Batch, ColumnFamily, Snapshot};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 /// Result of a compaction step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -14,10 +14,10 @@ use crate::read::version::Order;
 use crate::{DeletedKeysBug, Error, Result};
 use bytes::Bytes;
 use model::RevisionKey;
-use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, ControlFlow};
 use storage::Batch;
+use support::seeded_bugs::seeded_bug;
 
 /// Chunks on each side that are merged at most, and creations in empty chunks for each such attempt. Both are the same, so
 /// that fragments disappear as fast as they appear.

@@ -18,9 +18,9 @@ use crate::read::version::{LOG_LOOKUPS_MAX, missing_in_log};
 use crate::{Error, MvccBug, Result};
 use bytes::Bytes;
 use model::{Revision, RevisionKey};
-use support::seeded_bugs::seeded_bug;
 use std::ops::Bound;
 use storage::{ColumnFamily, Cursor, Snapshot};
+use support::seeded_bugs::seeded_bug;
 
 /// Rows of one key that a lookup passes before it opens a cursor at the wanted revision instead.
 const PASSED_ROWS_MAX: usize = 8;

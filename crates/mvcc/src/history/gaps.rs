@@ -10,9 +10,9 @@
 
 use crate::{Error, HistoryGapBug, Result};
 use model::Revision;
-use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use storage::{Batch, ColumnFamily, Snapshot};
+use support::seeded_bugs::seeded_bug;
 
 const GAPS_KEY: &[u8] = b"mvcc/gaps";
 

@@ -6,8 +6,8 @@ use crate::format::meta::CompactionProgress;
 use crate::format::{ALL_ROWS, LogRow, log_revision};
 use crate::{Error, MvccBug, Result, View};
 use model::{EventKind, Revision, RevisionKey};
-use support::seeded_bugs::seeded_bug;
 use storage::ColumnFamily;
+use support::seeded_bugs::seeded_bug;
 
 impl View {
     /// Calls `visit` for every stored version in revision order, with its encoded `mvccpb.KeyValue` as etcd stores it:

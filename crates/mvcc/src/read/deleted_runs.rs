@@ -6,8 +6,8 @@
 use super::reader::Reader;
 use super::version::{Bounds, Order};
 use crate::DeletedKeysBug;
-use support::seeded_bugs::seeded_bug;
 use std::ops::Bound::{Excluded, Included, Unbounded};
+use support::seeded_bugs::seeded_bug;
 
 impl<'a> Reader<'a> {
     /// Iterates over the keys that are live after an uncommitted put.

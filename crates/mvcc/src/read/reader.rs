@@ -16,9 +16,9 @@ use crate::write::prefetched::PrefetchedRows;
 use crate::{DeletedKeysBug, Kv, Result};
 use bytes::Bytes;
 use model::{KeyRange, Rejection, Revision, RevisionKey};
-use support::seeded_bugs::seeded_bug;
 use std::ops::{Bound, ControlFlow};
 use storage::{ColumnFamily, Cursor, Snapshot};
+use support::seeded_bugs::seeded_bug;
 
 /// Deleted keys in a row after which a scan tries to skip the rest. A seek costs more than a few rows.
 pub(super) const DELETED_BEFORE_SKIP: u64 = 2;

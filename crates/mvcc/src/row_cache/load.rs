@@ -15,9 +15,9 @@ use crate::{MvccBug, Result, Store};
 use bytes::Bytes;
 use model::RevisionKey;
 use parking_lot::RwLock;
-use support::seeded_bugs::seeded_bug;
 use std::ops::Bound;
 use storage::{Batch, ColumnFamily, Snapshot};
+use support::seeded_bugs::seeded_bug;
 
 /// Rows of one step, which take about a millisecond.
 const STEP_ROWS: usize = if cfg!(test) { 5 } else { 2048 };

@@ -26,11 +26,11 @@ use crate::format::{Row, current_row};
 use crate::{MvccBug, Options, Result};
 use bytes::Bytes;
 use parking_lot::RwLock;
-use support::seeded_bugs::seeded_bug;
 use snapshot::CachedSnapshot;
 use std::borrow::Cow;
 use std::sync::Arc;
 use storage::{Backend, Batch, ColumnFamily, Op, Snapshot};
+use support::seeded_bugs::seeded_bug;
 use table::{End, Entry, Table};
 
 /// Row of `meta` with the lowest key whose row in `current` may lack a small value. Absent if there is none. Earlier

@@ -14,11 +14,11 @@ use crate::history::gaps::{Gaps, Past, marker};
 use crate::{Error, HistoryGapBug, Options, Result, Sizes};
 use bytes::Bytes;
 use model::{EventKind, Revision, RevisionKey};
-use support::seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher};
 use std::mem;
 use storage::{Backend, Batch, ColumnFamily};
+use support::seeded_bugs::seeded_bug;
 
 /// Size of a batch. It is copied twice on its way into the engine, and should stay in the processor's cache meanwhile.
 const BATCH_BYTES: usize = if cfg!(debug_assertions) { 500 } else { 256 << 10 };

@@ -17,9 +17,9 @@ use crate::row_cache::SeparatedKeys;
 use crate::{Error, Options, Result};
 use bytes::Bytes;
 use prost::encoding::encode_varint;
-use support::seeded_bugs::seeded_bug;
 use std::ops::Bound;
 use storage::{Backend, Batch, ColumnFamily, Op, Snapshot};
+use support::seeded_bugs::seeded_bug;
 
 /// In `meta`, followed by the number of the record.
 const RECORD_PREFIX: &[u8] = b"mvcc/undo/";

@@ -21,11 +21,11 @@ use crate::store::{Shared, WriterState};
 use crate::{DeletedKeysBug, Error, HistoryGapBug, MvccBug, Result, Sizes, Tx, UsageChanges, View};
 use bytes::Bytes;
 use model::{EventKind, KeyRange, Rejection, Revision, RevisionKey};
-use support::seeded_bugs::seeded_bug;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use storage::{Backend, Batch, ColumnFamily};
+use support::seeded_bugs::seeded_bug;
 
 /// Returns the approximate memory of an uncommitted change whose new and previous version have `versions` bytes together.
 fn change_bytes(key: &[u8], versions: usize) -> usize {

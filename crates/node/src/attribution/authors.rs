@@ -5,8 +5,8 @@
 
 use crate::attribution::bugs::LedgerBug;
 use crate::attribution::names::shorten;
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
+use support::seeded_bugs::seeded_bug;
 
 /// Consecutive revisions of one author, both ends included.
 struct Run {

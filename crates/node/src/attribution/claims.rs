@@ -5,8 +5,8 @@ use crate::attribution::bugs::LedgerBug;
 use crate::attribution::names::KEY_BYTES_MAX;
 use lease::lock::Queue;
 use model::{KeyRange, LeaseId};
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
+use support::seeded_bugs::seeded_bug;
 
 /// Memory of a claim apart from its name, in a tree that is half full.
 const CLAIM_BYTES: usize = 96;

@@ -7,15 +7,15 @@ use crate::attribution::leased_version::LeasedVersion;
 use crate::attribution::names::{KEY_BYTES_MAX, Party};
 use crate::attribution::origins::Origins;
 use crate::attribution::owners::{Entry, LeaseClient, Owners};
-use support::fair_table::FairQueue;
 use model::pb::quorate::attribution::v1 as pb;
 use model::pb::quorate::attribution::v1::leased_key::Origin;
 use model::pb::quorate::attribution::v1::leased_key_event::Kind;
 use model::{Command, KeyRange, LeaseId, Request, Revision};
 use mvcc::{KeyChange, RevisionChanges};
-use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::time::Duration;
+use support::fair_table::FairQueue;
+use support::seeded_bugs::seeded_bug;
 
 const VALUE_BYTES_MAX: usize = 256;
 

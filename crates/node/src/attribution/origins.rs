@@ -8,8 +8,8 @@ use model::pb::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::pb::etcdserverpb::{Compare, RequestOp, TxnRequest};
 use model::pb::quorate::attribution::v1::leased_key::Origin;
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
+use support::seeded_bugs::seeded_bug;
 
 /// Memory of an entry apart from its key, in a tree that is half full.
 const ENTRY_BYTES: usize = 64;

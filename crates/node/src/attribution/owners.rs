@@ -5,13 +5,13 @@
 
 use crate::attribution::bugs::LedgerBug;
 use crate::attribution::names::{Party, shorten};
-use support::fair_table::Shares;
 use model::LeaseId;
 use model::pb::quorate::attribution::v1 as pb;
-use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use support::fair_table::Shares;
+use support::seeded_bugs::seeded_bug;
 
 /// Memory of an entry and its client apart from the names, in trees that are half full.
 const ENTRY_BYTES: usize = 224;

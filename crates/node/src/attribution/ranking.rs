@@ -2,8 +2,8 @@
 
 use crate::attribution::bugs::LoadBug;
 use model::pb::quorate::attribution::v1 as pb;
-use support::seeded_bugs::seeded_bug;
 use std::collections::HashMap;
+use support::seeded_bugs::seeded_bug;
 
 /// Names that survive a pruning, for each figure. A count is too low by at most the total divided by this number.
 const KEPT: usize = 128;

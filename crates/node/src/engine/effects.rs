@@ -9,14 +9,14 @@ use crate::requests::pending::PendingRequest;
 use crate::requests::waiter::RequestResult;
 use crate::state::inner::Parts;
 use crate::state::shared::Shared;
-use state_machine::{ApplyResult, ApplyStats};
-use state_machine::membership::Cluster;
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, MemberId, Rejection, Request};
 use mvcc::{LargeRevision, Read, RevisionChanges};
-use support::seeded_bugs::seeded_bug;
+use state_machine::membership::Cluster;
+use state_machine::{ApplyResult, ApplyStats};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use support::seeded_bugs::seeded_bug;
 
 /// Bytes applied since the last flush at which the next one is requested. More would lengthen recovery, which replays
 /// the log from the last flush on; less would create many small files.
@@ -106,7 +106,10 @@ impl MemberList {
     /// Returns the members in `cluster`. Until this member has applied its own addition, the list includes those given
     /// at bootstrap: a new member must reach the others to receive the log.
     pub fn new(cluster: &Cluster, applied: LogIndex, own: MemberId, initial: &[pb::Member]) -> MemberList {
-        let mut members: Vec<pb::Member> = cluster.listed().map(state_machine::membership::Member::to_pb).collect();
+        let mut members: Vec<pb::Member> = cluster
+            .listed()
+            .map(state_machine::membership::Member::to_pb)
+            .collect();
         let is_joining = cluster.member(own).is_none() || applied.0 < initial.len() as u64;
         if is_joining {
             let unknown = initial

@@ -9,18 +9,18 @@ use crate::state::inner::Parts;
 use crate::state::shared::Shared;
 use crate::store::data_dir::DataDir;
 use crate::{AppliedEntry, StopBug};
-use state_machine::Client;
 use bytes::Bytes;
-use state_machine::membership::{Change, ChangeKind, Raise, SiteChange};
 use model::{Command, LogIndex, MemberId, Rejection, Request, Response, Term};
 use raft_engine::{
     AppliedPosition, CommittedEntry, ConfChangeResult, Configuration, EntryRange, MachineError, StateMachine,
 };
-use support::seeded_bugs::{SeededBug, seeded_bug};
+use state_machine::Client;
+use state_machine::membership::{Change, ChangeKind, Raise, SiteChange};
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 /// Smaller groups have too few disk reads to overlap.
 const PREFETCH_ENTRIES_MIN: usize = 4;
@@ -302,8 +302,9 @@ impl NodeStateMachine {
         change: SiteChange,
         configuration: Bytes,
     ) -> Result<Result<(), Rejection>, state_machine::Error> {
-        let apply =
-            |machine: &mut state_machine::StateMachine| machine.change_site(index, term, change, configuration);
+        let apply = |machine: &mut state_machine::StateMachine| {
+            machine.change_site(index, term, change, configuration)
+        };
         let result = match change {
             SiteChange::RaiseRevision(..) => self.skip_revisions(apply)?,
             SiteChange::Demote(_) => apply(&mut self.machine)?,
@@ -582,7 +583,10 @@ fn kind_of(step: &raft_engine::ConfChangeStep) -> ChangeKind {
     }
 }
 
-fn decode_change(step: &raft_engine::ConfChangeStep, context: &[u8]) -> Result<Change, state_machine::membership::Error> {
+fn decode_change(
+    step: &raft_engine::ConfChangeStep,
+    context: &[u8],
+) -> Result<Change, state_machine::membership::Error> {
     Change::decode(kind_of(step), MemberId(step.member), context)
 }
 

@@ -12,18 +12,18 @@ use crate::lifecycle::Stop;
 use crate::state::inner::NodeInner;
 use crate::{Caller, Error, Keys, Leases, Logins, Maintenance, Members, Result};
 use ::watch::Hub;
-use state_machine::Alarms;
-use state_machine::auth::{AuthSnapshot, Tokens};
-use telemetry::traces::TracedRequest;
 use lease::Lessor;
-use state_machine::membership::Cluster;
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, LogIndex, MemberId, Term};
 use mvcc::View;
 use parking_lot::Mutex;
+use state_machine::Alarms;
+use state_machine::auth::{AuthSnapshot, Tokens};
+use state_machine::membership::Cluster;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use telemetry::traces::TracedRequest;
 use tokio::sync::watch;
 
 /// Handle to a running node. Cheap to clone. Dropping all handles does not stop the node: [`Handle::stop`] does.

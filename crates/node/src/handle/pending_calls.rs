@@ -11,7 +11,6 @@ use crate::requests::pending::{PendingRequest, RequestIdHasher};
 use crate::requests::waiter::{Arrival, Inbox, ReadIndexResult, Waiter};
 use crate::state::inner::NodeInner;
 use crate::{Caller, Error, Patience, RequestStats, Result};
-use telemetry::traces::{SpanContext, TracedRequest};
 use model::Response;
 use model::pb::etcdserverpb as pb;
 use std::collections::{HashMap, VecDeque};
@@ -21,6 +20,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Context;
 use std::time::Duration;
+use telemetry::traces::{SpanContext, TracedRequest};
 use tokio::time::Sleep;
 
 /// Requests of one connection, with a state `P` for each proposal and `R` for each read. Dropping this abandons them:

@@ -2,11 +2,11 @@
 
 use super::Handle;
 use crate::{Caller, RequestStats, Result};
-use state_machine::{txn, txn_cost};
-use state_machine::auth::Principal;
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{Command, DecodeError, Request, RequestKind, Response};
+use state_machine::auth::Principal;
+use state_machine::{txn, txn_cost};
 
 /// A decoded request of a client, and its log entry, which contains the request as the client has encoded it.
 pub struct EncodedRequest {

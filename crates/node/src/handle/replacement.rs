@@ -5,17 +5,17 @@ use super::{Handle, WeakHandle};
 use crate::members::changes::new_member;
 use crate::state::role::REPLICA;
 use crate::{Result, SiteBug};
+use model::{MemberEvent, MemberId, Rejection};
+use parking_lot::Mutex;
+use raft_engine::{PeerStatus, Replication};
 use state_machine::membership::{
     Admission, Change, Cluster, HEALTH_INTERVAL, Health, Member, Replacement, ReplacementPolicy,
     ReplacementStep, WaitReason,
 };
-use model::{MemberEvent, MemberId, Rejection};
-use parking_lot::Mutex;
-use raft_engine::{PeerStatus, Replication};
-use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use tracing::{info, warn};
 
 /// Interval between observations. A member keeps up if it has all entries that were committed this long ago.

@@ -7,10 +7,10 @@ use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::CompactionRequest;
 use model::{MemberEvent, Request, Revision};
 use mvcc::{Read, View};
-use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Interval of checks near the limit. Writes cause earlier ones, which don't measure the disk.
 const NEAR_INTERVAL: Duration = Duration::from_millis(500);

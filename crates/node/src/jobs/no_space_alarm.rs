@@ -10,9 +10,9 @@ use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::pb::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
 use model::{MemberId, Request};
-use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Minimum time between two proposals. Until the first is applied, every rejected write requests another one.
 const PROPOSAL_INTERVAL_MIN: Duration = Duration::from_millis(500);

@@ -6,15 +6,15 @@ use crate::error::unexpected;
 use crate::jobs::job::SOON;
 use crate::state::core::Core;
 use crate::{Caller, Error, ReadPermit, RequestStats, Result};
-use state_machine::{LeaseKeys, txn};
-use state_machine::auth::{AuthSnapshot, Principal};
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, Rejection, Request, Response, Revision};
 use mvcc::{EncodedRange, MeteredView, Read, View};
-use support::seeded_bugs::seeded_bug;
+use state_machine::auth::{AuthSnapshot, Principal};
+use state_machine::{LeaseKeys, txn};
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use tokio::sync::oneshot;
 
 /// Maximum limit of a [short](is_short) range.

@@ -6,8 +6,8 @@
 
 use super::Keys;
 use crate::{Caller, Error, Result};
-use state_machine::{LeaseKeys, txn, txn_cost};
 use model::pb::etcdserverpb as pb;
+use state_machine::{LeaseKeys, txn, txn_cost};
 
 impl Keys<'_> {
     /// Rejects a transaction that would visit too many keys. Returns the request otherwise. Costs nothing for a

@@ -3,9 +3,9 @@
 use super::LeaseState;
 use crate::state::core::Core;
 use model::Request;
-use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use support::seeded_bugs::seeded_bug;
 use tokio::time::sleep;
 
 /// Maximum leases in one entry.

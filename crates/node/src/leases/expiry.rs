@@ -6,10 +6,10 @@ use crate::jobs::job::{Job, NEVER};
 use crate::state::core::Core;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Request};
-use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 

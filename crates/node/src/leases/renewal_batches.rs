@@ -7,10 +7,10 @@
 
 use model::LeaseId;
 use parking_lot::Mutex;
-use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
 

@@ -5,13 +5,13 @@ use super::Leases;
 use super::renewal_batches::{Pace, RenewalBatches};
 use crate::error::unexpected;
 use crate::{BoxFuture, Caller, LongLeaseBug, OverlapBug, Result};
-use state_machine::LeaseKeys;
 use lease::{Lessor, Renewal, raise_ttl, ttl_min};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LeaseId, Rejection, Request, Response};
 use raft_engine::RoundTripBug;
-use support::seeded_bugs::{SeededBug, seeded_bug};
+use state_machine::LeaseKeys;
 use std::time::Duration;
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 /// Interval between two looks whether a revocation has been applied.
 const RETRY: Duration = Duration::from_millis(20);

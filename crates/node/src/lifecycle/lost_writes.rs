@@ -11,15 +11,15 @@ use crate::engine::state_machine::{encode_change, encode_step};
 use crate::error::fault;
 use crate::state::inner::NodeInner;
 use crate::{Environment, Options};
-use state_machine::membership::{Change, Member, Raise, next_revision};
 use model::{MemberId, Revision};
 use raft_engine::ConfChange;
-use support::seeded_bugs::seeded_bug;
 use startup::Fault;
 use startup::data_dir::{AcceptedLoss, awaits_raise};
+use state_machine::membership::{Change, Member, Raise, next_revision};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use tracing::{error, warn};
 use wal::{Recovered, Wal};
 

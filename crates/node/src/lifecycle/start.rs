@@ -16,13 +16,13 @@ use crate::store::ActiveStore;
 use crate::store::data_dir::DataDir;
 use crate::store::held_writes::HeldWrites;
 use crate::{AppliedEntry, Bootstrap, Handle, Options, Resources, Result, jobs, tasks};
-use state_machine::StateMachine;
-use state_machine::membership::{Change, Member};
 use model::{ClusterId, LogIndex, MemberEvent, MemberId, Term};
 use mvcc::Read;
 use raft_engine::Engine;
 use raft_engine::consensus::HardState;
 use startup::Fault;
+use state_machine::StateMachine;
+use state_machine::membership::{Change, Member};
 use std::sync::Arc;
 use wal::{Metadata, Recovered, SnapshotMarker, Wal};
 

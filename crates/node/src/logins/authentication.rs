@@ -4,14 +4,14 @@ use super::password_checks::Login;
 use super::{Logins, token_exchange};
 use crate::error::unexpected;
 use crate::{Caller, CredentialsBug, Error, Result};
-use state_machine::auth::{AuthSnapshot, Credentials, Identity, Principal, password};
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::tokens::{TokensRequest, TokensResponse};
 use model::{Rejection, Request, Response};
-use support::seeded_bugs::seeded_bug;
+use state_machine::auth::{AuthSnapshot, Credentials, Identity, Principal, password};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Maximum attempts of a login during which its password changes.
 const ATTEMPTS_MAX: usize = 10;

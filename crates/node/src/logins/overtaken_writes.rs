@@ -9,11 +9,11 @@ use super::LoginState;
 use crate::error::to_rejection;
 use crate::state::core::Core;
 use crate::state::shared::Shared;
-use state_machine::LeaseKeys;
-use state_machine::auth::Principal;
 use bytes::Bytes;
 use model::{Command, Rejection};
 use parking_lot::Mutex;
+use state_machine::LeaseKeys;
+use state_machine::auth::Principal;
 use std::sync::Arc;
 use tokio::sync::Notify;
 

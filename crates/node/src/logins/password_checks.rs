@@ -11,14 +11,14 @@
 mod tests;
 
 use super::password_queue::{PasswordQueue, Permit};
-use state_machine::auth::{Fingerprint, Tokens};
 use parking_lot::Mutex;
-use support::seeded_bugs::seeded_bug;
+use state_machine::auth::{Fingerprint, Tokens};
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 
 /// Addresses that can owe a check at the same time. With IPv6, a guesser has any number of addresses.

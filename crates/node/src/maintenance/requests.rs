@@ -6,13 +6,13 @@ use crate::error::unexpected;
 use crate::jobs::defragment::defragment;
 use crate::state::role::REPLICA;
 use crate::{Caller, Error, Result};
-use state_machine::membership::{Downgrade, Member, validate_downgrade};
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::pb::etcdserverpb::downgrade_request::DowngradeAction;
 use model::pb::membershippb::DowngradeInfoSetRequest;
 use model::{LogIndex, MemberId, Rejection, Request, Response, Revision, Term};
 use mvcc::{HashKv, Read, View};
+use state_machine::membership::{Downgrade, Member, validate_downgrade};
 use std::sync::Arc;
 
 /// Data of a backup, as of one applied index.

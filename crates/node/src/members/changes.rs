@@ -4,9 +4,9 @@ use super::Members;
 use crate::engine::state_machine::encode_change;
 use crate::leases::handover;
 use crate::{Caller, Error, Result};
-use state_machine::membership::{Change, Member, QuorumCheck, learner_is_ready};
 use model::pb::etcdserverpb as pb;
 use model::{MemberId, Rejection};
+use state_machine::membership::{Change, Member, QuorumCheck, learner_is_ready};
 use std::time::Duration;
 
 /// Result of a membership change.

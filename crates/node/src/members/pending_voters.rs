@@ -4,10 +4,10 @@ use super::{MemberState, Members};
 use crate::capabilities::{Capability, first_without};
 use crate::engine::state_machine::encode_change;
 use crate::state::core::Core;
-use state_machine::membership::{Change, Cluster, Member};
 use model::MemberId;
-use support::seeded_bugs::seeded_bug;
+use state_machine::membership::{Change, Cluster, Member};
 use std::sync::Arc;
+use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that the simulator must find.

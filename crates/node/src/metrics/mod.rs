@@ -6,10 +6,10 @@ pub(crate) mod table;
 mod unused;
 
 use crate::Options;
-use state_machine::ApplyStats;
 use events::EventMetrics;
 use model::{MemberId, Rejection, Request, Response};
 use prometheus::{Histogram, HistogramVec};
+use state_machine::ApplyStats;
 use std::ops::Deref;
 use std::time::Duration;
 use unused::UnusedMetrics;

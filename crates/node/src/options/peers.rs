@@ -1,12 +1,12 @@
 //! Requests to other members, apart from raft messages.
 
 use crate::{Error, Result};
-use telemetry::traces::TracedRequest;
 use model::pb::quorate::tokens::{TokensRequest, TokensResponse};
 use model::{ClusterId, LeaseId, MemberId, Revision, pb};
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
+use telemetry::traces::TracedRequest;
 
 /// A boxed future.
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;

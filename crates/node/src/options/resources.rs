@@ -1,11 +1,11 @@
 //! What a node gets from the program that runs it.
 
 use crate::{DiskSpace, Environment, LogArchive, Peers};
-use telemetry::traces::Tracer;
 use model::{ClusterId, EventQueue, MemberId, pb};
 use startup::data_dir::StoreOpener;
 use std::path::PathBuf;
 use std::sync::Arc;
+use telemetry::traces::Tracer;
 
 /// Measures a disk. May block.
 type Measure<T> = Arc<dyn Fn() -> T + Send + Sync>;
@@ -84,7 +84,11 @@ impl Bootstrap {
     /// Returns the bootstrap that a start has decided on.
     pub fn of(started: &startup::Started) -> Bootstrap {
         let (member, cluster) = (started.identity.member, started.identity.cluster);
-        let members = started.members.iter().map(state_machine::membership::Member::to_pb).collect();
+        let members = started
+            .members
+            .iter()
+            .map(state_machine::membership::Member::to_pb)
+            .collect();
         match started.is_joining {
             true => Bootstrap::Join {
                 member,

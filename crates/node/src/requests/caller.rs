@@ -1,7 +1,7 @@
 //! The user on whose behalf a request is made.
 
-use state_machine::auth::{AuthSnapshot, Principal};
 use mvcc::ReadMemory;
+use state_machine::auth::{AuthSnapshot, Principal};
 use std::fmt;
 use std::sync::Arc;
 

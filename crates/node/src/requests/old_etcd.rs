@@ -5,12 +5,12 @@
 
 use crate::state::core::Core;
 use crate::state::shared::Shared;
-use state_machine::auth::Principal;
-use state_machine::membership::Version;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::pb::etcdserverpb::{RequestOp, TxnRequest};
 use model::{Rejection, Request};
 use mvcc::Read;
+use state_machine::auth::Principal;
+use state_machine::membership::Version;
 use std::ops::RangeInclusive;
 
 impl Shared {

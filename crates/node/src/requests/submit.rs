@@ -5,14 +5,14 @@ use super::waiter::{ReadIndexResult, Waiter};
 use crate::error::to_rejection;
 use crate::state::core::Core;
 use crate::{Caller, Error, Patience, Quota, RequestStats, Result, SiteBug};
-use state_machine::quota;
-use state_machine::auth::Principal;
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{Command, MemberId, Rejection, Request, Response};
 use raft_engine::ReadError;
-use support::seeded_bugs::{SeededBug, seeded_bug};
+use state_machine::auth::Principal;
+use state_machine::quota;
 use std::time::Duration;
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use tokio::sync::oneshot;
 
 /// Read barriers that take longer count as slow.

@@ -7,10 +7,10 @@ use super::recovery::announces_compaction;
 use crate::GuestBug;
 use crate::state::fitness::Problem;
 use crate::state::shared::Shared;
-use state_machine::auth::Principal;
 use model::Request;
-use support::seeded_bugs::seeded_bug;
+use state_machine::auth::Principal;
 use std::sync::Arc;
+use support::seeded_bugs::seeded_bug;
 
 impl Shared {
     /// Records a request that announces a compaction, if its client may compact. Returns whether it has.

@@ -17,11 +17,11 @@ use crate::state::shared::Shared;
 use model::{EventKind, MemberId, Revision};
 use mvcc::{Read, Sizes, View};
 use parking_lot::Mutex;
-use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use tokio::sync::Notify;
 
 /// Time for which a deletion can be undone, even if the store is full.

@@ -8,8 +8,8 @@ use crate::error::fault;
 use crate::jobs::job::SOON;
 use crate::state::shared::Shared;
 use mvcc::Progress;
-use support::seeded_bugs::seeded_bug;
 use std::sync::atomic::Ordering;
+use support::seeded_bugs::seeded_bug;
 
 /// Most steps of the usual size that are taken without a pause.
 pub(crate) const STEPS_MAX: usize = 16;

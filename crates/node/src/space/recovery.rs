@@ -9,8 +9,8 @@ use super::{SpaceBug, available_below};
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::{Request, Revision};
 use mvcc::{Read, Store};
-use support::seeded_bugs::seeded_bug;
 use std::sync::atomic::{AtomicBool, Ordering};
+use support::seeded_bugs::seeded_bug;
 
 /// The key by which API servers agree on the one that compacts. A proxy may put a namespace in front of it.
 const COMPACTOR_KEY: &[u8] = b"compact_rev_key";

@@ -2,9 +2,9 @@
 
 use super::CompactionBug;
 use model::MemberId;
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time for which the answer of a voter counts. It may have been restarted with other settings since.
 pub(crate) const ANSWER_LIFETIME: Duration = Duration::from_secs(10);

@@ -7,9 +7,9 @@
 
 use crate::state::inner::NodeInner;
 use model::MemberId;
-use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use tokio::time::sleep;
 
 /// Time in which a member that can connect has done so. The transport tries twice a second, whatever the election timeout.

@@ -124,8 +124,8 @@ async fn compare_until_equal(node: &NodeInner) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use state_machine::membership::{Change, Cluster, Member};
     use model::ClusterId;
+    use state_machine::membership::{Change, Cluster, Member};
 
     /// Returns the list of a member with this limit after three voters and some learners were added.
     fn list(limit: usize, learners: u64) -> Ids {

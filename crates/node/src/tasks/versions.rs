@@ -2,9 +2,9 @@
 //! upgraded, and lowered during a downgrade.
 
 use crate::state::inner::NodeInner;
-use state_machine::membership::{Cluster, Downgrade, Version, decide_cluster_version, version_in_cluster};
 use model::Request;
 use model::pb::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
+use state_machine::membership::{Cluster, Downgrade, Version, decide_cluster_version, version_in_cluster};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
 //! Tests of nodes through the interface for the gateway and peers: a single node, and clusters in one process.
 
 mod abandoned;
+mod attribution;
 mod cluster;
 mod net;
 mod pending_calls;
@@ -10,4 +11,3 @@ mod scenarios;
 mod single;
 mod slow_store;
 mod traces;
-mod attribution;

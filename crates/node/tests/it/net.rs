@@ -1,7 +1,6 @@
 //! In-process network between nodes: delivers messages directly, unless a member is partitioned.
 
 use bytes::Bytes;
-use telemetry::traces::TracedRequest;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, MemberId, Revision};
 use node::{BoxFuture, Error, Handle, Peers, Result};
@@ -11,6 +10,7 @@ use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use telemetry::traces::TracedRequest;
 
 /// All nodes of a test.
 #[derive(Default)]

@@ -1,9 +1,9 @@
 //! Spans of requests in the log.
 
 use crate::cluster::{Cluster, eventually, put, within};
-use telemetry::traces::{Span, SpanContext, Tracer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use telemetry::traces::{Span, SpanContext, Tracer};
 
 /// Creates the span of a call that is traced.
 fn call() -> SpanContext {

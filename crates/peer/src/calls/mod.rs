@@ -10,13 +10,13 @@ use api::quorate::peer::logins_client::LoginsClient;
 use api::quorate::peer::observer_client::ObserverClient;
 use api::quorate::peer::peer_client::PeerClient;
 use api::quorate::peer::{HandOverRequest, LeaseKeepAlivesRequest, MemberStatusRequest, RemainingTime};
-use telemetry::traces::TracedRequest;
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
 use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use model::pb::quorate::tokens::{TokensRequest, TokensResponse};
 use model::{ClusterId, LeaseId, MemberId, Rejection, Revision};
 use std::time::Duration;
+use telemetry::traces::TracedRequest;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 

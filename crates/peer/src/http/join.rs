@@ -21,11 +21,11 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
-use telemetry::rejections::{Port, Rejections};
 use startup::{Caller, StartupState};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io;
+use telemetry::rejections::{Port, Rejections};
 
 pub(crate) const JOIN_PATH: &str = "/members/join";
 pub(crate) const EMPTY_PATH: &str = "/members/empty";

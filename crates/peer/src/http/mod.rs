@@ -157,8 +157,8 @@ pub(crate) fn respond(
             response
         }
         "/downgrade/enabled" => {
-            let is_enabled =
-                node.is_some_and(|node| node.cluster().downgrade() != state_machine::membership::Downgrade::Off);
+            let is_enabled = node
+                .is_some_and(|node| node.cluster().downgrade() != state_machine::membership::Downgrade::Off);
             text(StatusCode::OK, is_enabled.to_string())
         }
         _ => text(StatusCode::NOT_FOUND, "404 page not found\n"),

@@ -7,8 +7,8 @@ use crate::identity::{CLUSTER, MEMBER, URLS};
 use crate::proof::wire::PROOF;
 use crate::{Authenticator, Connector, Error, nonce_of};
 use bytes::Bytes;
-use state_machine::membership::Member;
 use startup::{Answer, Caller, Network, Profile};
+use state_machine::membership::Member;
 use std::sync::{Arc, OnceLock};
 
 /// Sends the requests of a member's start and of its supervisor.

@@ -12,11 +12,11 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use model::{ClusterId, MemberId};
 use parking_lot::Mutex;
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use tokio::sync::{oneshot, watch};
 
 /// Time for which a request waits for its sender's key. The fetch continues, and the sender repeats its request.

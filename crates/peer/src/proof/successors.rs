@@ -5,8 +5,8 @@
 
 use super::bugs::ProofBug;
 use state_machine::membership::Cluster;
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time after its last request for which a process stays a successor. It asks about once a second.
 const LIFETIME: Duration = Duration::from_secs(60);

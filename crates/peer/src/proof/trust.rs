@@ -2,12 +2,12 @@
 
 use super::bugs::ProofBug;
 use super::keys::{PublicKey, SecretKey, Signature, Statement};
-use state_machine::membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
-use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
+use state_machine::membership::{Cluster, Member};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
+use support::seeded_bugs::seeded_bug;
 
 /// Endorsements that a member keeps of its own key. One of them must come from a member that the receiver knows.
 const ENDORSEMENTS_MAX: usize = 32;

@@ -3,16 +3,16 @@
 use crate::rafthttp::Peers;
 use crate::rafthttp::client::Client;
 use crate::rafthttp::remote_member::RemoteMember;
-use telemetry::traces::TracedRequest;
+use crate::{Error, StoreEngine, Versions};
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
 use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use model::pb::quorate::tokens::{TokensRequest, TokensResponse};
 use model::{ClusterId, LeaseId, MemberId, Rejection, Revision};
 use node::BoxFuture;
-use crate::{Error, StoreEngine, Versions};
 use std::sync::Arc;
 use std::time::Duration;
+use telemetry::traces::TracedRequest;
 
 /// The way to a member.
 enum Protocol {

@@ -4,6 +4,7 @@
 //! [`Answer`], whose reasons `codec::reasons` reads.
 
 use crate::rafthttp::codec::headers;
+use crate::{Connector, Identity};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Method, Request, Response, StatusCode};
@@ -11,7 +12,6 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use model::MemberId;
 use net::http1;
-use crate::{Connector, Identity};
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;

@@ -5,10 +5,13 @@ use crate::rafthttp::codec::message::Message;
 use crate::rafthttp::codec::reasons;
 use crate::rafthttp::codec::stream::{FRAME_BYTES_MAX, StreamKind};
 use crate::rafthttp::remote_member::{Program, SUPPORTED_ETCD, is_supported};
-use crate::rafthttp::requests::{HashHeader, HashRequest, HashResponse, LeaseInternalRequest, LeaseInternalResponse};
+use crate::rafthttp::requests::{
+    HashHeader, HashRequest, HashResponse, LeaseInternalRequest, LeaseInternalResponse,
+};
 use crate::rafthttp::send::stream_body;
 use crate::rafthttp::shared::Shared;
 use crate::rafthttp::snapshot::receive_snapshot;
+use crate::{ConnectionHandle, EtcdProtocol, HttpBody, LocalMember, members_to_json};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::header::{ALLOW, CONTENT_TYPE};
@@ -18,7 +21,6 @@ use hyper::body::Incoming;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, MemberId, Rejection, Revision};
 use node::Handle;
-use crate::{ConnectionHandle, EtcdProtocol, HttpBody, LocalMember, members_to_json};
 use prost::Message as _;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};

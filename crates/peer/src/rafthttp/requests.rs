@@ -2,11 +2,11 @@
 
 use crate::rafthttp::client::{Answer, Client, Connection};
 use crate::rafthttp::codec::reasons;
+use crate::{Error, members_from_json};
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use model::pb::etcdserverpb as pb;
 use model::{MemberId, Rejection};
-use crate::{Error, members_from_json};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 

@@ -10,12 +10,12 @@ use http::Request;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use telemetry::rejections::{Port, Rejections};
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use telemetry::rejections::{Port, Rejections};
 use tokio::task::{AbortHandle, JoinSet};
 
 /// Timeout for a TLS handshake, as in etcd, and for the head of an HTTP/1 request.

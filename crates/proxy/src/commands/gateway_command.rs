@@ -1,13 +1,13 @@
 //! `quorate gateway start`: a TCP proxy in front of a cluster, for clients that know only one address.
 
 use crate::commands::tcp_proxy::TcpProxy;
-use rpc_client::{Tls, tls_config};
 use config::arguments::start_command;
 use config::command_line;
 use config::flag::Flag;
 use config::value;
-use rpc_client::discovery::{Record, Resolver};
 use member::notify::ServiceManager;
+use rpc_client::discovery::{Record, Resolver};
+use rpc_client::{Tls, tls_config};
 use std::collections::HashSet;
 use std::fmt::Display;
 use std::net::IpAddr;

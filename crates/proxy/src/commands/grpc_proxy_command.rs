@@ -5,20 +5,20 @@ mod protection;
 
 use crate::commands::gateway_command;
 use crate::commands::gateway_command::Search;
+use crate::{Connections, Content, Listener, Proxy, Registration, Resources, serve_all};
 use config::command_line;
 use config::value;
 use flags::Values;
-use crate::{Connections, Content, Listener, Proxy, Registration, Resources, serve_all};
 use member::fd_budget::FdBudget;
 use member::metrics;
 use member::notify::ServiceManager;
+use net::tls::{AllowedNames, KeyPairPaths, Protocol};
 use std::fmt::Display;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 use support::UnsafeAllow;
-use net::tls::{AllowedNames, KeyPairPaths, Protocol};
 use tokio::net::TcpListener;
 use tracing::{info, warn};
 

@@ -1,7 +1,7 @@
 //! TCP proxy that forwards each connection to one of the available endpoints (etcd server/proxy/tcpproxy).
 
-use rpc_client::discovery::Record;
 use rand::RngExt;
+use rpc_client::discovery::Record;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

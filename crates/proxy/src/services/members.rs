@@ -5,13 +5,13 @@ use crate::call::unary::Call;
 use crate::proxy::Proxy;
 use crate::upstream::Retry;
 use api::etcdserverpb::cluster_client::ClusterClient;
-use rpc_client::{Session, kv};
 use model::pb::etcdserverpb::{
     Member, MemberListRequest, MemberListResponse, PutRequest, RangeRequest, WatchCreateRequest,
 };
 use model::pb::mvccpb::KeyValue;
 use model::pb::mvccpb::event::EventType;
 use parking_lot::Mutex;
+use rpc_client::{Session, kv};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -22,11 +22,11 @@ pub(crate) use stream::NO_WATCH;
 
 use bytes::Bytes;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
-use support::seeded_bugs::seeded_bug;
 use shared_watch::{SharedWatch, WatcherId, revision};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use stream::{RESPONSE_BYTES, Stream};
+use support::seeded_bugs::seeded_bug;
 use tonic::Status;
 
 /// Bytes of memory that a queued event takes in addition to its content.

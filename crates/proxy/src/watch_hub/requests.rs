@@ -4,9 +4,9 @@ use super::stream::{NO_WATCH, Position, Stream, Watcher};
 use super::{Action, Caller, Interest, ProxyBug, WatchHub, WatcherId};
 use model::Rejection;
 use model::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use support::seeded_bugs::seeded_bug;
 use tonic::Status;
 
 impl WatchHub {

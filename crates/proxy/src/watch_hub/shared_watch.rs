@@ -6,9 +6,9 @@ use bytes::Bytes;
 use model::pb::etcdserverpb::ResponseHeader;
 use model::pb::mvccpb::{Event, KeyValue};
 use prost::Message;
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use support::seeded_bugs::seeded_bug;
 
 /// Stream and watch ID of a client's watcher.
 pub(super) type WatcherId = (u64, i64);

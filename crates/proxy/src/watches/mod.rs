@@ -13,7 +13,6 @@ use crate::upstream::{Connection, Lane, PROBE_INTERVAL, Upstream, connection_fai
 use crate::watch_hub::{Action, Caller, Limits, NO_WATCH, WatchHub};
 use admission::memory::ConnectionMemory;
 use api::etcdserverpb::kv_client::KvClient;
-use rpc_client::{Continuity, ProgressCheck};
 use futures::StreamExt;
 use http::HeaderMap;
 use http::uri::PathAndQuery;
@@ -23,6 +22,7 @@ use outage::Outage;
 use parking_lot::Mutex;
 use prost::Message;
 use queue::QueueMemory;
+use rpc_client::{Continuity, ProgressCheck};
 use std::collections::HashMap;
 use std::marker::PhantomData;
 use std::pin::pin;

@@ -1,11 +1,11 @@
 //! The cache for serializable reads.
 
 use bytes::Bytes;
-use proxy::RangeCache;
-use proxy::range_cache::{CacheKey, MAX_AGE};
 use model::KeyRange;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use proptest::prelude::*;
+use proxy::RangeCache;
+use proxy::range_cache::{CacheKey, MAX_AGE};
 use std::time::Duration;
 
 fn request(key: &'static str, end: &'static str) -> RangeRequest {

@@ -2,13 +2,13 @@
 
 use crate::cluster::{Cluster, Upstream};
 use bytes::Bytes;
-use proxy::WatchHub;
-use proxy::watch_hub::{Action, Caller, Limits};
 use model::KeyRange;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use model::pb::mvccpb::{Event, KeyValue};
 use proptest::prelude::*;
 use prost::Message;
+use proxy::WatchHub;
+use proxy::watch_hub::{Action, Caller, Limits};
 use std::collections::{BTreeMap, BTreeSet};
 use tonic::Code;
 

@@ -5,9 +5,9 @@
 
 use crate::{Client, KeyValue, Snapshot};
 use bytes::Bytes;
-use rpc_client::Lane;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse};
 use model::{KeyRange, Rejection};
+use rpc_client::Lane;
 use std::collections::BTreeMap;
 
 /// Keys in a part. etcd loads them all to answer a request.

@@ -7,8 +7,8 @@
 //! ```
 
 use crate::discovery::{Error, Result};
-use bytes::Bytes;
 use crate::{Client, kv};
+use bytes::Bytes;
 use model::pb::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest};
 use std::future::Future;
 use std::time::Duration;

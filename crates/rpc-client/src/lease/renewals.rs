@@ -5,9 +5,9 @@
 
 use crate::bugs::RenewalBug;
 use crate::clock::Moment;
-use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use tokio::time::Instant;
 
 /// Time between the renewals of leases that were denied. Each denial ends the stream for all.

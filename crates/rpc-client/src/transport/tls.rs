@@ -1,9 +1,9 @@
 //! TLS configuration from certificate files.
 
 use crate::{Error, Result, Tls};
+use net::tls::{KeyPairPaths, Options};
 use rustls::ClientConfig;
 use std::sync::Arc;
-use net::tls::{KeyPairPaths, Options};
 
 /// Loads the files of `tls`. `protocols` are for ALPN (`h2`, `http/1.1`).
 pub fn tls_config(tls: &Tls, protocols: &[&str]) -> Result<Arc<ClientConfig>> {

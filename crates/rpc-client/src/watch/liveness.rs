@@ -4,8 +4,8 @@
 
 use crate::Error;
 use crate::bugs::WatchBug;
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 pub(super) const TICK: Duration = Duration::from_millis(500);
 /// Ticks between requests for progress.

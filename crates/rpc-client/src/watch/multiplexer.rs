@@ -20,9 +20,9 @@ use model::pb::etcdserverpb::watch_create_request::FilterType;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchResponse};
 use prost::Message;
-use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::task::Waker;
+use support::seeded_bugs::seeded_bug;
 use tonic::Code;
 
 /// Unconfirmed watchers, if the server confirms them in order.

@@ -2,11 +2,11 @@
 
 use crate::server::{Behavior, FakeServer, WatchScript};
 use bytes::Bytes;
+use model::Rejection;
+use prost::Message;
 use rpc_client::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use rpc_client::pb::mvccpb;
 use rpc_client::{Client, Error, Lapse, Options, Session};
-use model::Rejection;
-use prost::Message;
 use std::time::Duration;
 use tonic::Code;
 

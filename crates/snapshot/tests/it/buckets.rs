@@ -1,13 +1,13 @@
 //! All rows except keys: a state created by commands, as the crates that own the rows store it.
 
 use crate::database::{Database, back_up_with};
-use state_machine::{Options, StateMachine};
-use state_machine::auth::Tokens;
 use bytes::Bytes;
-use state_machine::membership::{Change, Member};
 use model::pb::etcdserverpb as pb;
 use model::pb::membershippb;
 use model::{ClusterId, Command, LogIndex, MemberId, Request, Term};
+use state_machine::auth::Tokens;
+use state_machine::membership::{Change, Member};
+use state_machine::{Options, StateMachine};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::memory::MemoryBackend;

@@ -1,8 +1,8 @@
 //! A strict reader of bbolt files, independent of the crate's own.
 
-use snapshot::Source;
 use model::{LogIndex, Term};
 use mvcc::View;
+use snapshot::Source;
 use std::collections::{BTreeMap, BTreeSet};
 
 const PAGE: usize = 4096;

@@ -1,12 +1,12 @@
 //! Databases read with the crate's own reader: restored, hashed, corrupted.
 
 use crate::database::back_up_with;
-use state_machine::{ConsistentIndex, Options, StateMachine};
-use state_machine::auth::Tokens;
-use snapshot::{BboltReader, Error};
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, Command, KeyRange, LogIndex, Request, Revision, Term};
 use mvcc::Read;
+use snapshot::{BboltReader, Error};
+use state_machine::auth::Tokens;
+use state_machine::{ConsistentIndex, Options, StateMachine};
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,12 +2,12 @@
 //!
 //! The log continues at a lower index after a loss. A flag that is left in the settings would otherwise cover the next one.
 
-use crate::files::{Disk, Result};
 use crate::divergence::{load, store};
-use support::seeded_bugs::seeded_bug;
+use crate::files::{Disk, Result};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use support::member_dir;
+use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that the simulator's runs with cut logs must find.

@@ -13,15 +13,15 @@
 
 use crate::bugs::DataDirBug;
 use crate::data_dir::log::membership_change;
+use crate::divergence::unnamed;
 use crate::files::Result;
 use crate::files::error::fail;
-use crate::divergence::unnamed;
-use state_machine::membership::{Change, Cluster, Member, Version};
 use model::{LogIndex, MemberId, Request};
 use raft_engine::Configuration;
-use support::seeded_bugs::seeded_bug;
 use serde_json::Value as Json;
+use state_machine::membership::{Change, Cluster, Member, Version};
 use std::collections::{BTreeMap, BTreeSet};
+use support::seeded_bugs::seeded_bug;
 use wal::Entry;
 
 /// Members, and the IDs that cannot be used again.

@@ -3,9 +3,9 @@
 use crate::data_dir::Identity;
 use crate::files::error::{At, fail, unreadable_log};
 use crate::files::{Error, Result};
-use state_machine::membership::{Change, ChangeKind};
 use model::{ClusterId, MemberId};
 use raft_engine::ConfChange;
+use state_machine::membership::{Change, ChangeKind};
 use std::path::Path;
 use wal::{Entry, Inspection, Metadata, Recovered, Wal};
 

@@ -3,12 +3,12 @@
 use crate::data_dir::voters::configuration_of;
 use crate::files::error::At;
 use crate::files::{Error, Result};
-use state_machine::ConsistentIndex;
-use snapshot::{BboltReader, Restored};
-use state_machine::membership::{Change, Cluster, RowFamily};
 use model::{LogIndex, MemberId, Revision, Term};
 use mvcc::Read;
 use raft_engine::consensus::{HardState, bootstrap_entries};
+use snapshot::{BboltReader, Restored};
+use state_machine::ConsistentIndex;
+use state_machine::membership::{Change, Cluster, RowFamily};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;

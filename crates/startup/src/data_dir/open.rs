@@ -178,7 +178,8 @@ fn with_database(layout: &Layout, open_store: &StoreOpener, file: &File) -> Resu
     let by_etcd = log.inspection.written_last_by_etcd;
     // Only `snapshot save` appends a hash.
     let is_snapshot = || {
-        File::open(layout.database()).is_ok_and(|mut file| snapshot::verify_hash(&mut file, &|_, _| {}).is_ok())
+        File::open(layout.database())
+            .is_ok_and(|mut file| snapshot::verify_hash(&mut file, &|_, _| {}).is_ok())
     };
     if !by_etcd && is_snapshot() {
         fail!(

@@ -11,8 +11,8 @@ use crate::files::Result;
 use crate::files::error::At;
 use model::{EventKind, RevisionKey};
 use mvcc::Read;
-use support::seeded_bugs::seeded_bug;
 use std::cmp::Ordering;
+use support::seeded_bugs::seeded_bug;
 use wal::Recovered;
 
 /// The program whose state is current.

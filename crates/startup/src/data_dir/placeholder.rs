@@ -6,8 +6,8 @@
 
 use crate::files::error::At;
 use crate::files::{Disk, Layout, Result};
-use snapshot::PLACEHOLDER_TEXT;
 use model::{ClusterId, MemberId};
+use snapshot::PLACEHOLDER_TEXT;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::Path;

@@ -14,15 +14,15 @@ use crate::data_dir::{DataDir, marker};
 use crate::files::error::{At, fail};
 use crate::files::layout::Layout;
 use crate::files::{Disk, Result};
-use state_machine::ConsistentIndex;
-use snapshot::{BboltReader, Steps};
-use state_machine::membership::{Member, Version};
 use model::{LogIndex, Request, Revision};
 use raft_engine::consensus::HardState;
-use support::seeded_bugs::seeded_bug;
+use snapshot::{BboltReader, Steps};
+use state_machine::ConsistentIndex;
+use state_machine::membership::{Member, Version};
 use std::io;
 use std::path::{Path, PathBuf};
 use support::member_dir;
+use support::seeded_bugs::seeded_bug;
 use wal::{Entry, Recovered, SnapshotMarker};
 
 /// Advice for a member that was killed while it joined or installed a snapshot.
@@ -163,7 +163,8 @@ fn write_snapshot(
 
     let members: Vec<_> = store.cluster.members().map(Member::to_pb).collect();
     let removed: Vec<_> = store.cluster.removed().collect();
-    let v2_store = state_machine::membership::v2_store(&members, &removed, &version.to_string(), source.applied.0.0);
+    let v2_store =
+        state_machine::membership::v2_store(&members, &removed, &version.to_string(), source.applied.0.0);
     let (name, contents) = snapshot::snap_file(&source, v2_store);
     disk.replace_file(&layout.snap().join(name), &contents)?;
     Ok(database)

@@ -15,12 +15,12 @@ use crate::files::disk::{open_existing, unfinished_name};
 use crate::files::error::{At, fail};
 use crate::files::{Disk, Layout, Result};
 use snapshot::BboltReader;
-use support::seeded_bugs::seeded_bug;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use support::member_dir;
+use support::seeded_bugs::seeded_bug;
 use wal::Wal;
 
 support::seeded_bugs::declare! {

@@ -3,10 +3,10 @@
 use crate::data_dir::voters::configuration_of;
 use crate::files::error::{At, REJOIN, fail};
 use crate::files::{Disk, Error, Layout, Result};
-use state_machine::ConsistentIndex;
-use state_machine::membership::Cluster;
 use model::ClusterId;
 use raft_engine::Configuration;
+use state_machine::ConsistentIndex;
+use state_machine::membership::Cluster;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::{Backend, Batch};

@@ -11,9 +11,9 @@ use crate::files::disk::unfinished_name;
 use crate::files::error::{At, fail};
 use crate::files::{Disk, Layout, Result};
 use model::MemberId;
-use support::seeded_bugs::seeded_bug;
 use std::fs::File;
 use support::member_dir;
+use support::seeded_bugs::seeded_bug;
 use tracing::info;
 
 /// A data directory on which only this process can start. Keep it while the member runs.

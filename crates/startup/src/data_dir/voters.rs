@@ -5,10 +5,10 @@ use crate::data_dir::etcd_members::Membership;
 use crate::data_dir::log::{Log, membership_change};
 use crate::files::Result;
 use crate::files::error::fail;
-use state_machine::membership::Member;
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, MemberId};
 use raft_engine::Configuration;
+use state_machine::membership::Member;
 use std::collections::BTreeSet;
 
 /// Returns Raft's configuration for these members, which must be ordered by ID.

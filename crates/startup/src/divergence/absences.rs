@@ -15,10 +15,10 @@
 //!   Both sides then keep running and report the conflict.
 
 use crate::AuthorityBug;
-use state_machine::membership::Member;
-use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
+use state_machine::membership::Member;
 use std::collections::BTreeMap;
+use support::seeded_bugs::seeded_bug;
 
 /// Time for which a connection can outlive the machine at its other end.
 const DISCONNECT_MS: u64 = 10_000;

@@ -6,9 +6,9 @@ use super::promotion;
 use super::witness::{RoundTrip, examine};
 use crate::startup_state::CALLERS_MAX;
 use crate::{AuthorityBug, StartBug};
-use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time after which a profile is forgotten.
 const PROFILE_LIFETIME: Duration = Duration::from_secs(5);

@@ -8,10 +8,10 @@ use crate::files::error::At;
 use crate::files::{Disk, Layout, Result};
 use crate::founding::Stage;
 use crate::settings::ForceRequest;
-use state_machine::lineage::Lineage;
-use state_machine::membership::Member;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use state_machine::lineage::Lineage;
+use state_machine::membership::Member;
 use std::collections::BTreeSet;
 use std::path::Path;
 

@@ -6,9 +6,9 @@ use super::file::FirstServed;
 use super::*;
 use crate::NodeView;
 use crate::founding::{FoundingId, Quorum, Record, Stage, Start};
+use model::{ClusterId, MemberId};
 use state_machine::lineage::Branch;
 use state_machine::membership::{Cluster, Member};
-use model::{ClusterId, MemberId};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -5,12 +5,12 @@ use super::choice::{Choices, HistoryId};
 use super::file::{Descent, History};
 use crate::founding::{self, Record, Stage, Status};
 use crate::{Caller, StartBug};
+use model::MemberId;
+use serde::{Deserialize, Serialize};
 use state_machine::lineage::Lineage;
 use state_machine::membership::Member;
-use model::MemberId;
-use support::seeded_bugs::seeded_bug;
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use support::seeded_bugs::seeded_bug;
 
 /// The way in which a data directory has entered its cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -378,7 +378,9 @@ impl Profile {
     #[seeded_bug(StartBug::LineageNotCompared, return false)]
     pub(crate) fn has_diverged_from(&self, other: &Profile) -> bool {
         let lineages = self.lineage().zip(other.lineage());
-        lineages.is_some_and(|(own, other)| state_machine::lineage::compare(own, other) == state_machine::lineage::Relation::Diverged)
+        lineages.is_some_and(|(own, other)| {
+            state_machine::lineage::compare(own, other) == state_machine::lineage::Relation::Diverged
+        })
     }
 
     /// Returns whether `other` has joined under an ID that this member knows with another data directory.

@@ -9,12 +9,12 @@ use super::profile::Profile;
 use crate::PromotionBug;
 use crate::files::{self, Disk, Layout};
 use crate::founding::{FoundingId, Record, Stage};
-use state_machine::lineage::{Lineage, Relation};
 use model::{MemberId, Revision};
-use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
+use state_machine::lineage::{Lineage, Relation};
 use std::collections::BTreeSet;
 use std::path::Path;
+use support::seeded_bugs::seeded_bug;
 
 /// A promotion that has begun: the file `member/promotion`. Each start continues it, until the log has its entries.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

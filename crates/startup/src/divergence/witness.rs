@@ -4,10 +4,10 @@ use super::absences::{Absences, Finding};
 use super::profile::Profile;
 use crate::AuthorityBug;
 use crate::founding::Stage;
-use state_machine::membership::Member;
 use model::MemberId;
-use support::seeded_bugs::seeded_bug;
+use state_machine::membership::Member;
 use std::collections::{BTreeMap, BTreeSet};
+use support::seeded_bugs::seeded_bug;
 
 /// Time for which a read barrier counts as proof of a quorum.
 const CONFIRMATION_MS: u64 = 5000;

@@ -13,10 +13,10 @@ use crate::data_dir::{DataDir, Disk, Result, StoreOpener};
 use crate::files::error::{At, fail};
 use crate::files::layout::Layout;
 use snapshot::Steps;
-use support::seeded_bugs::seeded_bug;
 use std::path::{Path, PathBuf};
 use storage::{ColumnFamily, rows};
 use support::member_dir;
+use support::seeded_bugs::seeded_bug;
 
 /// Space that an engine needs for each row, besides key and value.
 const ROW_OVERHEAD_BYTES: u64 = 16;

@@ -2,11 +2,11 @@
 
 use super::{EngineBug, Loader};
 use crate::data_dir::StoreOpener;
-use support::seeded_bugs::seeded_bug;
 use std::path::Path;
 use std::{fs, io};
 use storage::{Backend, ColumnFamily, Error, Pace, Result, rows};
 use support::fs::sync_dir;
+use support::seeded_bugs::seeded_bug;
 
 const ROWS: &str = "snapshot.rows";
 /// The store that receives the rows, and its checkpoint.

@@ -4,13 +4,13 @@ use crate::bugs::{DataDirBug, LinkBug};
 use crate::files::error::At;
 use crate::files::{Error, Result};
 use rustix::fs::{FlockOperation, flock};
-use support::seeded_bugs::seeded_bug;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use support::links::may_be_unsupported;
+use support::seeded_bugs::seeded_bug;
 
 /// An operation that has just been carried out.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,8 +1,8 @@
 //! Single-decree Paxos without messages of its own: each member reacts to the records of its partners.
 
 use crate::founding::{Ballot, FoundingBug, FoundingId, Proposal, Record, Stage};
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
+use support::seeded_bugs::seeded_bug;
 
 /// The members that take part in the agreement, as one of them sees them.
 pub(crate) struct Agreement<'a> {

@@ -2,9 +2,9 @@
 
 use crate::founding::agreement::Agreement;
 use crate::founding::{FoundingBug, FoundingId, Record, Relation, Stage, Status};
-use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time for which empty members wait for calls of a previous cluster. Its members call at least twice a second.
 pub const LISTEN_TIME: Duration = Duration::from_millis(700);

@@ -1,12 +1,12 @@
 //! The durable state of one member.
 
 use crate::founding::FoundingBug;
-use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::num::ParseIntError;
 use std::str::FromStr;
+use support::seeded_bugs::seeded_bug;
 
 /// Revision of a store that has never had a key.
 pub const EMPTY_REVISION: i64 = 1;

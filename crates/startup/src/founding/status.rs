@@ -1,9 +1,9 @@
 //! The message between members, and the decision whether two of them have the same history.
 
 use crate::founding::{FoundingBug, Record, Stage, Start};
-use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use support::seeded_bugs::seeded_bug;
 
 /// The state of a member as it sends it to the others.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -5,8 +5,8 @@ use super::{Empty, Facts, HELD_BACK, Step, found, join, replica};
 use crate::Refusal;
 use crate::founding::{LISTEN_TIME, Stage};
 use crate::{Answer, Initial, Restored, Settings, StartBug};
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time in which it is normal that members which start together see each other starting.
 const QUIET_TIME: Duration = Duration::from_secs(3);

@@ -3,18 +3,18 @@
 use super::Step;
 use super::hints::has_default_flags;
 use crate::data_dir::NewMember;
-use crate::founding::Record;
 use crate::divergence::{
     Absences, Founders, History, Kept, Objection, Profile, Promotion, RoundTrip, Superseded, examine,
     token_digest,
 };
+use crate::founding::Record;
 use crate::startup_state::CALLERS_MAX;
 use crate::{Answer, AuthorityBug, Caller, Initial, Restored, Settings};
-use state_machine::membership::Member;
 use model::MemberId;
-use support::seeded_bugs::seeded_bug;
+use state_machine::membership::Member;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time without a call after which a member counts as gone if a process without its data has its address.
 const CALL_PAUSE_MAX: Duration = Duration::from_secs(2);

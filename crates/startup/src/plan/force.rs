@@ -5,8 +5,8 @@
 //! tell, and has others to lose, refuses to start.
 
 use super::{Entry, Step, Stored};
-use crate::files::error::REJOIN;
 use crate::divergence::{Profile, overlap, refuses_force};
+use crate::files::error::REJOIN;
 use crate::{Refusal, Settings};
 use state_machine::membership::Member;
 use support::seeded_bugs::seeded_bug;

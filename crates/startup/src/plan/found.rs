@@ -8,10 +8,10 @@ use crate::Refusal;
 use crate::data_dir::NewMember;
 use crate::divergence::overlap;
 use crate::{Answer, Initial, Restored, Settings, StartBug};
-use state_machine::membership::{Cluster, Member, member_id};
 use model::ClusterId;
-use support::seeded_bugs::seeded_bug;
+use state_machine::membership::{Cluster, Member, member_id};
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time after which members that have restored different states give up. One that has agreed already can serve another
 /// number for a moment.

@@ -4,8 +4,8 @@
 use super::Facts;
 use crate::Settings;
 use state_machine::membership::Member;
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
+use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of a replacement must find.

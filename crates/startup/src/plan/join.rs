@@ -4,13 +4,13 @@
 use super::{Empty, Entry, Facts, HELD_BACK, Step, replica};
 use crate::Refusal;
 use crate::data_dir::NewMember;
-use crate::founding::{Candidate, EMPTY_REVISION, Seeds, Stage};
 use crate::divergence::{Origin, Profile, overlap, token_digest};
+use crate::founding::{Candidate, EMPTY_REVISION, Seeds, Stage};
 use crate::{Initial, Settings, StartBug};
-use state_machine::membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
-use support::seeded_bugs::seeded_bug;
+use state_machine::membership::{Cluster, Member};
 use std::collections::BTreeMap;
+use support::seeded_bugs::seeded_bug;
 
 /// A member that has responded.
 #[derive(Clone, Copy)]

@@ -3,9 +3,9 @@
 use super::force::{self, FORCE_AGAIN, Force};
 use super::{Entry, Facts, Step, Stored};
 use crate::Refusal;
-use crate::files::error::REJOIN;
 use crate::divergence::promotion::can_follow;
 use crate::divergence::{Conflict, Profile, judge, keep_command};
+use crate::files::error::REJOIN;
 use crate::{Answer, Settings};
 use state_machine::membership::Member;
 

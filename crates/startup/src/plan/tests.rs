@@ -2,11 +2,11 @@
 
 use super::hints::HintBug;
 use super::*;
-use crate::founding::{FoundingId, Record, Start};
 use crate::divergence::{History, Profile};
+use crate::founding::{FoundingId, Record, Start};
 use crate::{Answer, Caller, Initial, Restored};
-use state_machine::membership::{Cluster, InitialCluster, Member};
 use model::ClusterId;
+use state_machine::membership::{Cluster, InitialCluster, Member};
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -2,8 +2,8 @@
 
 use crate::repair::RepairBug;
 use raft_engine::consensus::HardState;
-use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
+use support::seeded_bugs::seeded_bug;
 use wal::Recovered;
 
 /// The files that are damaged.

@@ -4,12 +4,12 @@ use crate::StartBug;
 use crate::divergence::History;
 use crate::repair::error::At;
 use crate::repair::{Damage, Error, MemberFiles, Part, Result};
-use state_machine::ConsistentIndex;
 use raft_engine::consensus::HardState;
-use support::seeded_bugs::seeded_bug;
+use state_machine::ConsistentIndex;
 use std::path::Path;
 use storage::{Pace, Verified};
 use support::member_dir;
+use support::seeded_bugs::seeded_bug;
 use wal::{Recovered, Wal};
 
 /// Reads the log and the whole store in the directory `store`. Returns `None` if a repair would not help: both are

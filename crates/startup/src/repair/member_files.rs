@@ -4,12 +4,12 @@ use crate::files::disk::Step;
 use crate::files::{Disk, Layout, json};
 use crate::repair::error::At;
 use crate::repair::{Record, RepairBug, Result};
-use support::seeded_bugs::seeded_bug;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use support::member_dir;
+use support::seeded_bugs::seeded_bug;
 
 pub use crate::data_dir::StoreOpener;
 

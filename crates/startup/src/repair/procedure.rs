@@ -6,11 +6,11 @@ use crate::repair::diagnose::{read_log, read_store};
 use crate::repair::error::At;
 use crate::repair::record::repair_of;
 use crate::repair::{Damage, Error, MemberFiles, Part, Phase, Record, RepairBug, Result};
-use state_machine::ConsistentIndex;
 use raft_engine::consensus::HardState;
-use support::seeded_bugs::seeded_bug;
+use state_machine::ConsistentIndex;
 use std::path::PathBuf;
 use support::member_dir::{self, FETCHED_STORE, store_number};
+use support::seeded_bugs::seeded_bug;
 use wal::{Metadata, Recovered, SnapshotMarker, Wal};
 
 /// The store that a repair needs from another member.
@@ -220,7 +220,9 @@ impl Repair {
         let rows = store.snapshot().map_err(|error| unusable(&error))?;
         let fetched = state_machine::load_lineage(&*rows).map_err(|error| unusable(&error))?;
         match state_machine::lineage::compare(&fetched, &own.lineage) {
-            state_machine::lineage::Relation::Diverged => Err(unusable(&"the received store has diverged from this member")),
+            state_machine::lineage::Relation::Diverged => {
+                Err(unusable(&"the received store has diverged from this member"))
+            }
             _ => Ok(()),
         }
     }

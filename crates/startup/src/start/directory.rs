@@ -2,17 +2,17 @@
 
 use crate::data_dir::open::State;
 use crate::data_dir::{DataDir, Identity, Options, Staging, StoreOpener, placeholder};
+use crate::divergence::{
+    Descent, History, Kept, Origin, Profile, Promotion, Superseded, load, load_hints, overlap, unnamed,
+};
 use crate::files::disk::open_existing;
 use crate::files::error::{At, REJOIN, fail, unreadable_log};
 use crate::files::{Disk, Error, Layout, Result};
 use crate::founding::{self, FoundingId, Record, Stage, Start};
-use crate::divergence::{
-    Descent, History, Kept, Origin, Profile, Promotion, Superseded, load, load_hints, overlap, unnamed,
-};
 use crate::plan::{Directory, Empty, Entry, Stored};
 use crate::{Cause, Settings, repair};
-use state_machine::lineage::{Branch, Lineage};
 use model::{ClusterId, MemberId};
+use state_machine::lineage::{Branch, Lineage};
 use std::path::Path;
 use wal::{Metadata, Wal};
 

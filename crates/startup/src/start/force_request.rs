@@ -12,10 +12,10 @@ use crate::files::{Disk, Layout, Result, json};
 use crate::plan::{Directory, Facts};
 use crate::settings::ForceRequest;
 use model::Revision;
-use support::seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
+use support::seeded_bugs::seeded_bug;
 
 /// How long a request prevails over a cluster that works. That is how an operator ends one on purpose.
 const FRESH_MS: u64 = 15 * 60_000;

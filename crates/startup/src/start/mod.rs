@@ -8,9 +8,11 @@ pub use repairs::begin_repair;
 
 use crate::Refusal;
 use crate::data_dir::{DataDir, Identity, NewMember, Owned, Staging, handoff};
+use crate::divergence::{
+    Absences, Kept, Origin, Profile, Promotion, Rivals, RoundTrip, overlap, store_hints,
+};
 use crate::files::Disk;
 use crate::files::blocking::blocking;
-use crate::divergence::{Absences, Kept, Origin, Profile, Promotion, Rivals, RoundTrip, overlap, store_hints};
 use crate::plan::replica::RAISE_LIMIT;
 use crate::plan::{Directory, Entry, FORCE_AGAIN, Facts, Step, find_hints, next_step};
 use crate::supervisor::{Recorded, yield_to};

@@ -7,18 +7,18 @@
 
 use super::directory;
 use crate::data_dir::{Identity, StoreOpener};
+use crate::divergence::History;
 use crate::files::blocking::blocking;
 use crate::founding::{self, Record};
-use crate::divergence::History;
 use crate::repair::{self, Damage, MemberFiles, Part, Repair, ShortLog};
 use crate::{Activity, Answer, Cause, Environment, Error, Fault, Fetched, Network, Settings, StartBug};
 use futures::future::join_all;
 use model::{ClusterId, MemberEvent, MemberId};
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use support::Backoff;
+use support::seeded_bugs::seeded_bug;
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 

@@ -3,8 +3,8 @@
 
 use super::{Supervisor, is_full};
 use crate::Error;
-use crate::files::blocking::blocking;
 use crate::divergence::History;
+use crate::files::blocking::blocking;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::warn;

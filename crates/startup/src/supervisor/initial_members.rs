@@ -8,11 +8,11 @@
 //! responds itself, so of two members that start together, at least one sees the other.
 
 use crate::Settings;
-use crate::founding::Quorum;
 use crate::divergence::{History, Origin, overlap};
+use crate::founding::Quorum;
 use state_machine::membership::Cluster;
-use support::seeded_bugs::seeded_bug;
 use support::Unsafe;
+use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that the simulator's operator must find.

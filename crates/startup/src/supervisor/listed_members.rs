@@ -6,9 +6,9 @@ use super::{Supervisor, TICK};
 use crate::founding::Stage;
 use crate::{Answer, Error, Node, Refusal};
 use futures::future::join_all;
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
 use support::Unsafe;
+use support::seeded_bugs::seeded_bug;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 

@@ -1,9 +1,9 @@
 //! The requests with which a running member sends its profile, and gets those of the others.
 
 use super::{Supervisor, TICK};
+use crate::divergence::{Guard, Profile, Target};
 use crate::files::blocking::yield_after_blocking;
 use crate::founding::Stage;
-use crate::divergence::{Guard, Profile, Target};
 use crate::{Answer, Node};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;

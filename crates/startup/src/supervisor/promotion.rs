@@ -6,14 +6,14 @@
 //! follow. A forced promotion therefore freezes all logs before it compares them.
 
 use super::{Supervisor, TICK};
-use crate::files::blocking::blocking;
-use crate::founding::FoundingId;
 use crate::divergence::promotion::has_quorum;
 use crate::divergence::{Profile, Promotion, overlap};
+use crate::files::blocking::blocking;
+use crate::founding::FoundingId;
 use crate::{Answer, Error, Node};
 use futures::future::{BoxFuture, join_all};
-use state_machine::membership::Member;
 use model::{MemberId, Revision};
+use state_machine::membership::Member;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};

@@ -1,8 +1,8 @@
 //! Reports other histories, and keeps the files that no decision has to wait for.
 
 use super::Supervisor;
-use crate::files::blocking::{blocking, yield_after_blocking};
 use crate::divergence::{self, Absences, Guard, Kept, Problem, Rivals};
+use crate::files::blocking::{blocking, yield_after_blocking};
 use crate::{Node, StartBug};
 use parking_lot::Mutex;
 use serde::Serialize;

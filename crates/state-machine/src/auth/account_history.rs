@@ -7,9 +7,9 @@ use crate::auth::{AuthSnapshot, Principal};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of logins in a cluster must find.

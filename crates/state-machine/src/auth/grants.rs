@@ -6,9 +6,9 @@ use crate::auth::permission_tree::PermissionTree;
 use model::KeyRange;
 use model::pb::authpb::permission::Type;
 use model::pb::authpb::{Permission, Role};
-use support::seeded_bugs::seeded_bug;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
+use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of permissions must find.

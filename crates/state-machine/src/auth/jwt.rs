@@ -12,10 +12,10 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use model::Rejection;
 use ring::hmac;
-use support::seeded_bugs::seeded_bug;
 use serde_json::{Value, json};
 use std::fmt;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use x509::{Curve, Hash, KeyType, PrivateKey, PublicKey, Scheme};
 
 const TTL_DEFAULT: Duration = Duration::from_secs(300);

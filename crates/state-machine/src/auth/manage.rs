@@ -13,8 +13,8 @@ use model::pb::authpb::permission::Type;
 use model::pb::authpb::{Permission, Role, User, UserAddOptions};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LogIndex, Rejection, Request};
-use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
+use support::seeded_bugs::seeded_bug;
 
 type Result<T = ()> = std::result::Result<T, Rejection>;
 

@@ -7,9 +7,9 @@
 use parking_lot::Mutex;
 use ring::hmac;
 use ring::rand::SystemRandom;
-use support::seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 use std::fmt;
+use support::seeded_bugs::seeded_bug;
 
 const USERS_DEFAULT: usize = 10_000;
 

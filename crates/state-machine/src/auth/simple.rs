@@ -150,13 +150,17 @@ impl SimpleTokens {
     /// Returns whether the token is a known one that names its own entry.
     pub fn names_own_entry(&self, token: &str) -> bool {
         let table = self.table.read();
-        table.find(token).is_some_and(|(index, _)| Some(LogIndex(index)) != index_of(token))
+        table
+            .find(token)
+            .is_some_and(|(index, _)| Some(LogIndex(index)) != index_of(token))
     }
 
     /// Returns false, and holds nothing, if the token is malformed or has expired.
     pub(crate) fn hold(&self, token: &str, now: Duration) -> bool {
         let (table, mut held) = (self.table.read(), self.held.lock());
-        let is_due = table.find(token).is_some_and(|(_, found)| found.is_due(millis(now)));
+        let is_due = table
+            .find(token)
+            .is_some_and(|(_, found)| found.is_due(millis(now)));
         if token.len() > TOKEN_LEN_MAX || is_due && !held.contains_key(token) {
             return false;
         }

@@ -6,11 +6,11 @@ use crate::auth::password;
 use bytes::Bytes;
 use model::pb::authpb::User;
 use model::{KeyRange, Rejection, Request};
-use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 /// Name of the user that must exist, and of the role with every permission.
 pub(crate) const ROOT: &str = "root";

@@ -2,8 +2,8 @@
 
 use crate::lineage::terms::Span;
 use crate::lineage::{Lineage, LineageBug};
-use support::seeded_bugs::seeded_bug;
 use std::cmp::Ordering;
+use support::seeded_bugs::seeded_bug;
 
 /// Relation between the histories of two copies.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

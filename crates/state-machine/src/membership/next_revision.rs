@@ -14,8 +14,8 @@
 //! | `site promote` | The clock revision, and at least a billion above the replica's | It is a log entry |
 //! | Restore on start, before the first row applies | At least a billion above all timelines. For a cluster that was lost before it uploaded any data, the start time in its timeline's name stands in for the clock | They read the same listing, and compare their results |
 
-use support::seeded_bugs::seeded_bug;
 use std::ops::Range;
+use support::seeded_bugs::seeded_bug;
 
 /// With this rate, revisions stay below 10^14 until 2052. Lua prints them as integers up to there.
 const REVISIONS_PER_MS: i64 = 100;

@@ -16,8 +16,8 @@
 
 use crate::membership::{Cluster, Member};
 use model::MemberId;
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use thiserror::Error;
 
 support::seeded_bugs::declare! {

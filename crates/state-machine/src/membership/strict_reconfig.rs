@@ -212,7 +212,9 @@ mod tests {
         let mut cluster = Cluster::bootstrap(&InitialCluster::parse("a=http://a:1").unwrap(), "t").unwrap();
         let learner = new_member(true);
         let id = learner.id;
-        cluster.apply(&crate::membership::Change::Add(learner), None).unwrap();
+        cluster
+            .apply(&crate::membership::Change::Add(learner), None)
+            .unwrap();
         assert_eq!(
             with_connections(&[], |connections| cluster.may_remove(id, connections)),
             Ok(())

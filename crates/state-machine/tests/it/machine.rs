@@ -1,9 +1,9 @@
 //! State machines on memory stores, and complete store contents to compare.
 
-use state_machine::{Options, StateMachine};
-use state_machine::auth::Tokens;
 use bytes::Bytes;
 use model::ClusterId;
+use state_machine::auth::Tokens;
+use state_machine::{Options, StateMachine};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! Properties of every log.
 
 use crate::{machine, parse, show};
-use state_machine::Client;
-use state_machine::StateMachine;
 use model::{Command, LogIndex, Term};
 use proptest::prelude::*;
+use state_machine::Client;
+use state_machine::StateMachine;
 use std::sync::Arc;
 use storage::memory::MemoryBackend;
 use storage::{Backend, ColumnFamily};

@@ -1,10 +1,10 @@
 //! Limits of the keys that a transaction visits.
 
-use state_machine::txn_cost::{check, check_rows, needs_row_check, ranges};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, Rejection};
 use mvcc::{Store, View};
 use pb::request_op::Request as Op;
+use state_machine::txn_cost::{check, check_rows, needs_row_check, ranges};
 use std::sync::Arc;
 use storage::memory::MemoryBackend;
 

@@ -16,10 +16,10 @@ mod points;
 #[cfg(feature = "failpoints")]
 mod term;
 
-#[cfg(feature = "failpoints")]
-pub use points::{evaluate, is_set, start, sync};
 #[doc(inline)]
 pub use crate::{if_set, point, point_async};
+#[cfg(feature = "failpoints")]
+pub use points::{evaluate, is_set, start, sync};
 
 /// A failpoint: sleeps, panics or continues, depending on its setting. With `=> |text| …`, the setting `return("text")`
 /// runs the block, which returns from the function. With `if`, a condition selects one of two names.

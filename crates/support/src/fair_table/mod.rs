@@ -4,7 +4,6 @@
 //! `crowding` is for small tables about clients that have not logged in, which can vary both their names and their
 //! addresses. All items are internal to the server.
 
-
 mod bugs;
 mod crowding;
 mod queue;

@@ -40,9 +40,9 @@ pub mod local;
 #[cfg(feature = "seeded-bugs")]
 use std::cell::Cell;
 
-pub use seeded_bugs_macro::seeded_bug;
 #[doc(inline)]
 pub use crate::{declare, ignored_unless_on, test_detection};
+pub use seeded_bugs_macro::seeded_bug;
 
 macro_rules! bugs {
     ($($name:ident $like:literal $what:literal;)*) => {

@@ -1,9 +1,9 @@
 //! The collector's service for log records.
 
 use crate::collector::{BoxFuture, Responder};
-use http::{Request, Response};
 use crate::otlp::log_messages::{ExportLogsServiceRequest, ExportLogsServiceResponse};
 use crate::otlp::messages::Value;
+use http::{Request, Response};
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::future::{Ready, ready};

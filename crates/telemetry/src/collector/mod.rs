@@ -2,8 +2,8 @@
 
 mod logs;
 
-use http::{Request, Response};
 use crate::otlp::messages::{EXPORT, ExportTraceServiceRequest, ExportTraceServiceResponse, Span, Value};
+use http::{Request, Response};
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::net::SocketAddr;

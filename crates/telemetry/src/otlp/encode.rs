@@ -24,7 +24,10 @@ pub(crate) fn request(resource: &pb::Resource, spans: &[Span]) -> pb::ExportTrac
 }
 
 /// Describes this process.
-pub(crate) fn resource(options: &crate::otlp::Options, environment: &crate::otlp::Environment) -> pb::Resource {
+pub(crate) fn resource(
+    options: &crate::otlp::Options,
+    environment: &crate::otlp::Environment,
+) -> pb::Resource {
     let mut attributes = environment.attributes.clone();
     attributes.insert("service.name".to_owned(), options.service_name.clone());
     attributes.insert("service.instance.id".to_owned(), options.instance_id.clone());

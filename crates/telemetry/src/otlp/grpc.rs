@@ -78,7 +78,10 @@ impl Client {
 }
 
 /// Reads the certificates for each connection, so that renewed ones take effect.
-async fn connect_with_tls(uri: Uri, options: Arc<net::tls::Options>) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
+async fn connect_with_tls(
+    uri: Uri,
+    options: Arc<net::tls::Options>,
+) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
     let config = net::tls::Client::with_protocols(net::tls::Options::clone(&options), &["h2"]);
     let config = config
         .and_then(|client| client.config())

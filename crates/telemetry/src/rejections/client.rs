@@ -1,9 +1,9 @@
 //! Who was rejected, and what for.
 
-use support::fair_table::Sender;
-use support::quoting::Name;
 use std::fmt::{self, Write};
 use std::net::IpAddr;
+use support::fair_table::Sender;
+use support::quoting::Name;
 
 /// Length after which a quoted key is cut.
 const KEY_BYTES_MAX: usize = 96;

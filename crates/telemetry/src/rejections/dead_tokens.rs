@@ -1,9 +1,9 @@
 //! The users of recently rejected tokens. A dead token does not name its user, but its client keeps opening new streams
 //! with it.
 
-use support::fair_table::FairQueue;
 use parking_lot::Mutex;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use support::fair_table::FairQueue;
 
 const TOKENS_MAX: usize = 1024;
 

@@ -1,11 +1,11 @@
 //! Decides which failures get a line in the log, and with it an event.
 
 use crate::rejections::client::Client;
-use support::fair_table::crowding;
-use support::quoting::Name;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::time::Duration;
+use support::fair_table::crowding;
+use support::quoting::Name;
 use tokio::time::Instant;
 
 /// Lines within an interval. Beyond that, each existing user still gets one.

@@ -6,7 +6,6 @@
 //! The same rejection is logged once every five minutes, and every existing user appears in the log. Unusual names and keys
 //! are percent-encoded, as in `'Jane%20Doe'`.
 
-
 mod client;
 mod dead_tokens;
 mod log_limit;

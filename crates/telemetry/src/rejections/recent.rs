@@ -1,10 +1,10 @@
 //! Counts the failures of each client.
 
 use crate::rejections::client::Client;
-use support::fair_table::crowding;
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::time::Duration;
+use support::fair_table::crowding;
 use tokio::time::Instant;
 
 /// Clients that the list names.

@@ -4,11 +4,11 @@ use crate::rejections::client::{Client, Kind, Port, Rejected, User};
 use crate::rejections::dead_tokens::DeadTokens;
 use crate::rejections::log_limit::{Detail, LogLimit};
 use crate::rejections::recent::RecentClients;
-use support::fair_table::Sender;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::{fmt, io};
+use support::fair_table::Sender;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
@@ -185,8 +185,8 @@ mod tests {
     use super::*;
     use crate::rejections::log_limit::{LOG_INTERVAL, LOGGED_MAX, SIMILAR_MAX};
     use crate::rejections::recent::{FAILURES_MIN, FORGOTTEN_AFTER};
-    use support::quoting::Name;
     use std::sync::Arc;
+    use support::quoting::Name;
 
     impl Rejections {
         fn count_login(&self, client: &Client) -> Option<u64> {

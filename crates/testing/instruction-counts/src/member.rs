@@ -1,13 +1,13 @@
 //! A member without Raft: the processing between the encoded request and the encoded response.
 
 use crate::operations::Failure;
-use state_machine::{ApplyResult, StateMachine, validate};
-use state_machine::auth::Tokens;
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, Command, LogIndex, Request, Response, Term};
 use mvcc::{Read, RevisionChanges};
 use prost::Message;
+use state_machine::auth::Tokens;
+use state_machine::{ApplyResult, StateMachine, validate};
 use std::hint::black_box;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! Client requests and their execution on a member: the gateway's part, without gRPC.
 
-use state_machine::validate;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, MemberId, Rejection, Request, Response};
 use node::{Caller, Error, Handle, Result};
+use state_machine::validate;
 
 /// Request of a client.
 #[derive(Clone, PartialEq, Debug)]

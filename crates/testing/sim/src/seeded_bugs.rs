@@ -3,8 +3,8 @@
 use crate::host::journal::Loss;
 use crate::plot::{Damage, Part, Plot, Scenario, Stress};
 use crate::run::{Failure, crash_after_each_step, plot_of, run_seed};
-use support::seeded_bugs::SeededBug;
 use std::ops::Range;
+use support::seeded_bugs::SeededBug;
 
 /// Between members of this version, other rules hide these. The tests of their own crates find them.
 const HIDDEN: [&str; 5] = [
@@ -173,10 +173,13 @@ impl Bug {
                 found = run();
                 support::seeded_bugs::switch_on(None);
             }
-            Bug::Local(path) => drop(support::seeded_bugs::local::undetected([path].into_iter(), || {
-                found = run();
-                true
-            })),
+            Bug::Local(path) => drop(support::seeded_bugs::local::undetected(
+                [path].into_iter(),
+                || {
+                    found = run();
+                    true
+                },
+            )),
         }
         found
     }

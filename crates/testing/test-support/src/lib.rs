@@ -1,5 +1,5 @@
 //! Helpers that the tests of several crates share.
 
 pub mod golden;
-pub mod process;
 pub mod linearizability;
+pub mod process;

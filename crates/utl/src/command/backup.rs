@@ -2,11 +2,11 @@
 
 use crate::backup_cli::{Choose, Source, Verify};
 use crate::{Result, log, source};
+use backup::restore::{Depth, format_time as time};
 use backup::{Catalog, Location, Reader, Timeline, TimelineObjects, Usage};
 use ctl::Failure;
 use ctl::go;
 use ctl::print::Summary;
-use backup::restore::{Depth, format_time as time};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use storage_engines::Engines;

@@ -17,7 +17,8 @@ pub fn run(flags: &Passwd, printer: &Printer, engines: Engines) -> Result<Summar
         )));
     }
     let password = ctl::new_password(printer, "root", std::io::stdin().is_terminal())?;
-    let hash = state_machine::auth::password::hash(&password, state_machine::auth::password::COST_DEFAULT).map_err(Failure::error)?;
+    let hash = state_machine::auth::password::hash(&password, state_machine::auth::password::COST_DEFAULT)
+        .map_err(Failure::error)?;
     startup::data_dir::request_root_password(&flags.data_dir, hash, crate::source::now_ms())
         .map_err(Failure::error)?;
     let advice = "Start or restart this member within an hour. It sets the password for the whole cluster, and logs the result.\n";

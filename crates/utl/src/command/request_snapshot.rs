@@ -2,10 +2,10 @@
 
 use crate::backup_cli::RequestSnapshot;
 use crate::{Result, log, source};
+use backup::restore::{Request, format_time};
 use backup::{Location, Target};
 use ctl::Failure;
 use ctl::print::Summary;
-use backup::restore::{Request, format_time};
 use serde_json::json;
 
 pub fn run(flags: &RequestSnapshot) -> Result<Summary> {

@@ -3,10 +3,10 @@
 //! A running member ignores its `initial-cluster`, so that setting is often older than the data. But after a disaster, or
 //! for a copy on other machines, it is newer. A listed machine is therefore left out only with proof that it was retired.
 
-use state_machine::membership::{Cluster, InitialCluster, Member, member_id};
 use model::MemberId;
-use support::seeded_bugs::seeded_bug;
+use state_machine::membership::{Cluster, InitialCluster, Member, member_id};
 use std::collections::BTreeSet;
+use support::seeded_bugs::seeded_bug;
 
 /// Fewer voters than this are a step of a recovery, and not a size that the operator has chosen.
 const VOTERS_MIN: usize = 3;

@@ -3,8 +3,8 @@
 use super::names::{self, Machine, ROOT};
 use super::settings::{self, TOKEN};
 use crate::Result;
-use rpc_client::pb::authpb::Permission;
 use ctl::Failure;
+use rpc_client::pb::authpb::Permission;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};

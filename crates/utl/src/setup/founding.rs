@@ -10,8 +10,8 @@
 //! The permission also expires, because copies of the setup and saved scripts keep it. Without its file, as in a setup from
 //! version 0.5, there is none.
 
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
+use support::seeded_bugs::seeded_bug;
 
 /// The time of its creation in seconds since 1970, and a line for each member that has had it.
 pub(super) const PERMIT: &str = "new-cluster";

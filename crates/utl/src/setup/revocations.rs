@@ -8,8 +8,8 @@ use super::folder::{Folder, MEMBERS, RECORDS};
 use super::records::Records;
 use crate::Result;
 use ctl::Failure;
-use support::seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
+use support::seeded_bugs::seeded_bug;
 use x509::Certificate;
 
 pub(super) const LIST: &str = "revocations.crl";

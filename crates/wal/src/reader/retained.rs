@@ -8,9 +8,9 @@ use crate::record::EntryView;
 use crate::segment::Segment;
 use crate::segment::retained::{self, Boundary, RetentionLimit};
 use crate::{Entry, Error, Result, RetentionBug};
-use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock, Weak};
+use support::seeded_bugs::seeded_bug;
 
 /// Number of cached entry offsets, which take 4 MiB. Each follower that catches up needs those of one segment.
 const CACHED_OFFSETS_MAX: usize = 1 << 20;

@@ -10,10 +10,10 @@
 use super::Segment;
 use crate::RetentionBug;
 use crate::frame::ChecksumSeed;
-use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Arc, Weak};
+use support::seeded_bugs::seeded_bug;
 
 /// How many released segments to retain.
 #[doc(hidden)]

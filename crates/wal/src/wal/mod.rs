@@ -16,10 +16,10 @@ use crate::segment::pool::{SHORT_BYTES, SegmentPool, is_spare};
 use crate::segment::{Index, SEGMENT_BYTES_MAX, Segment, is_segment_name};
 use crate::{Error, Options, Record, Recovered, Result, SnapshotMarker, Stats, persist_record};
 use parking_lot::RwLock;
-use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 /// Upper bound for the size of the frame around an entry.
 const FRAME_BYTES_MAX: u64 = 96;

@@ -16,12 +16,12 @@ use crate::stream::response::EncodedEvents;
 use bytes::Bytes;
 use model::{EventKind, Revision};
 use mvcc::{LargeRevision, StoredEvent};
-use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::mem::take;
 use std::ops::Range;
 use std::sync::Arc;
 use std::task::Waker;
+use support::seeded_bugs::seeded_bug;
 
 /// Approximate maximum size of a batch's events. A batch has at least one revision.
 const BYTES_MAX: usize = 1 << 20;

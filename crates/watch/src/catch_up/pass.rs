@@ -12,11 +12,11 @@ use crate::state::ring::RevisionEvents;
 use crate::{Error, WatchBug};
 use model::{Revision, RevisionKey};
 use mvcc::{CompactedSearch, EventReader, LargeRevision, Read, View};
-use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::cell::LazyCell;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 /// Maximum number of keys that one step of a search reads. Steps begin small, so that short searches end first.
 const KEYS_MAX: usize = 2048;

@@ -7,8 +7,8 @@ use super::watcher::SyncState;
 use crate::stream::queue::{EnqueueResult, Events};
 use crate::{Options, WatchBug};
 use bytes::Bytes;
-use support::seeded_bugs::seeded_bug;
 use std::task::Waker;
+use support::seeded_bugs::seeded_bug;
 
 /// A watcher, and the position of a change in its range.
 pub(super) type Match = (Id, u32);

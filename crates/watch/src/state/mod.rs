@@ -25,10 +25,10 @@ use model::{KeyRange, Revision};
 use mvcc::{LargeRevision, Read, RevisionChanges, Store};
 use progress::ProgressTimer;
 use ring::{RevisionEvents, Ring};
-use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map};
 use std::sync::Arc;
 use std::task::Waker;
+use support::seeded_bugs::{SeededBug, seeded_bug};
 use watcher::{Entry, SyncState, WatcherSlab};
 
 pub(crate) struct State {

@@ -9,9 +9,9 @@ use crate::{NO_WATCH, WatchBug};
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use model::{Rejection, Revision};
 use mvcc::Read;
-use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::sync::Arc;
 use std::task::Waker;
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 /// etcd's cancel reasons that are not gRPC statuses (etcd server/storage/mvcc/watcher.go).
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";

@@ -5,10 +5,10 @@ use crate::WatchBug;
 use bytes::Bytes;
 use model::{KeyRange, Revision};
 use mvcc::RevisionChanges;
-use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Maximum number of revisions that leave the reserve without releasing the hub's lock.
 const REVISIONS_PER_STEP: usize = 4096;

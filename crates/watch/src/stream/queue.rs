@@ -13,11 +13,11 @@ use crate::sync::Mutex;
 use model::pb::etcdserverpb::{ResponseHeader, WatchResponse};
 use model::{Revision, pb};
 use mvcc::LargeRevision;
-use support::seeded_bugs::seeded_bug;
 use std::collections::{HashSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use support::seeded_bugs::seeded_bug;
 
 /// Number of queued control responses from which the stream's requests are not read any more.
 const CONTROL_RESPONSES_PAUSE: usize = 256;

@@ -3,8 +3,8 @@
 //! `QUORATE_SEEDS` selects other backups.
 
 use crate::restore::history::{History, Stored, reader};
-use backup::{Target, Timeline};
 use backup::restore::{Context, Depth, Error, Request, RestoreBug};
+use backup::{Target, Timeline};
 use std::sync::Arc;
 use storage::memory::MemoryBackend;
 use support::SplitMix64;

@@ -1,12 +1,12 @@
 //! Random histories, written as objects of a backup.
 
-use state_machine::{Client, StateMachine};
 use backup::{Destination, Object, Opener, Reader, Sealer, SegmentName, SnapshotName, Timeline};
 use bytes::Bytes;
 use model::pb::etcdserverpb::PutRequest;
 use model::{ClusterId, Command, LogIndex, Request, Term};
 use object_store::ObjectStoreExt;
 use object_store::memory::InMemory;
+use state_machine::{Client, StateMachine};
 use std::io::{Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
@@ -166,7 +166,12 @@ impl History {
         }
         machine.commit().unwrap();
         let time_ms = self.timeline.started_ms + 10 * index;
-        let link = state_machine::lineage::checksum(self.states[index as usize - 1].link, index, 1, encoded.as_deref());
+        let link = state_machine::lineage::checksum(
+            self.states[index as usize - 1].link,
+            index,
+            1,
+            encoded.as_deref(),
+        );
         self.states.push(State {
             link,
             revision: machine.revision().0,

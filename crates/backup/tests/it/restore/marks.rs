@@ -2,8 +2,8 @@
 
 use crate::restore::decisions::with_context;
 use crate::restore::history::History;
-use backup::{Target, Timeline};
 use backup::restore::{Context, Depth, Error, MarkBug, Request};
+use backup::{Target, Timeline};
 use support::SplitMix64;
 
 const SEEDS: u64 = 30;
@@ -72,7 +72,9 @@ fn check_log(random: &mut SplitMix64) -> Result<(), String> {
     })?;
     history.objects.retain(|stored| stored.last < last - 1);
     with_context(&[history], |context| {
-        let problems = backup::restore::verify(context, None, Depth::Names).unwrap().problems;
+        let problems = backup::restore::verify(context, None, Depth::Names)
+            .unwrap()
+            .problems;
         ensure(
             hash(context, Target::Latest).is_err() && !problems.is_empty(),
             "the end of the log is lost",
@@ -93,7 +95,8 @@ fn check_use(random: &mut SplitMix64) -> Result<(), String> {
     }
     with_context(&histories, |context| {
         let reader = context.reader;
-        let removable = || timelines.map(|timeline| backup::restore::whole_timeline(reader, timeline, true).is_ok());
+        let removable =
+            || timelines.map(|timeline| backup::restore::whole_timeline(reader, timeline, true).is_ok());
         let is_valid = || {
             backup::restore::verify(context, None, Depth::Names)
                 .unwrap()

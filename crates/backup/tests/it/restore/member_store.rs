@@ -1,13 +1,13 @@
 //! The store that a replay leaves to a member, compared with the restore of a snapshot file.
 
 use crate::restore::history::{History, reader};
+use backup::restore::{Context, MemberStoreBug};
 use backup::{Target, Timeline};
 use model::Request;
 use model::pb::etcdserverpb as pb;
 use model::pb::membershippb::ClusterVersionSetRequest;
 use model::pb::mvccpb::KeyValue;
 use prost::Message;
-use backup::restore::{Context, MemberStoreBug};
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 
 use crate::restore::decisions::{SEEDS, with_context};
 use crate::restore::history::History;
-use backup::{Target, Timeline, TimelineObjects};
 use backup::restore::{Context, Depth, Error, RangeBug, Request};
+use backup::{Target, Timeline, TimelineObjects};
 use support::SplitMix64;
 
 const TIMELINE: Timeline = Timeline {

@@ -2,9 +2,9 @@
 
 use crate::restore::decisions::with_context;
 use crate::restore::history::History;
+use backup::restore::{Context, Error, Replay, Request, UsersBug};
 use backup::{Target, Timeline};
 use model::pb::etcdserverpb as pb;
-use backup::restore::{Context, Error, Replay, Request, UsersBug};
 use std::ops::Bound;
 use storage::ColumnFamily;
 use support::SplitMix64;

@@ -5,6 +5,7 @@ use crate::go::quote;
 use crate::shell;
 use bytes::Bytes;
 use clap::Args;
+use model::Rejection;
 use rpc_client::Client;
 use rpc_client::kv::prefix_end;
 use rpc_client::pb::authpb::Permission;
@@ -13,7 +14,6 @@ use rpc_client::pb::etcdserverpb::{
     AuthRoleAddRequest, AuthRoleGetRequest, AuthRoleGrantPermissionRequest, AuthStatusRequest,
     AuthUserGetRequest, AuthUserGrantRoleRequest, AuthUserListRequest,
 };
-use model::Rejection;
 
 #[derive(Args, Debug)]
 pub(crate) struct Access {

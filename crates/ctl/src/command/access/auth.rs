@@ -6,11 +6,11 @@ use crate::exit::Result;
 use crate::manual::Page;
 use crate::print::{Format, Report, Summary};
 use clap::Subcommand;
+use model::Rejection;
 use rpc_client::Client;
 use rpc_client::pb::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest, AuthUserGrantRoleRequest,
 };
-use model::Rejection;
 use serde_json::json;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[

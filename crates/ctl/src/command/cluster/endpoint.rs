@@ -10,14 +10,14 @@ use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::{Format, Health, Report};
 use clap::{Args, Subcommand};
+use model::pb::quorate::console::v1::Finding;
+use model::pb::quorate::console::v1::finding::Kind;
+use model::sentences;
 use rpc_client::Client;
 use rpc_client::pb::etcdserverpb::{
     AlarmType, HashKvRequest, LeaseTimeToLiveRequest, MemberListRequest, RangeRequest, StatusRequest,
     StatusResponse,
 };
-use model::pb::quorate::console::v1::Finding;
-use model::pb::quorate::console::v1::finding::Kind;
-use model::sentences;
 use std::time::Duration;
 use tokio::time::Instant;
 

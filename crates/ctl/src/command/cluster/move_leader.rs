@@ -8,9 +8,9 @@ use crate::exit::{Failure, Result};
 use crate::manual::Page;
 use crate::print::Report;
 use clap::Args;
-use rpc_client::pb::etcdserverpb::MoveLeaderRequest;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use rpc_client::pb::etcdserverpb::MoveLeaderRequest;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
     path: "move-leader",

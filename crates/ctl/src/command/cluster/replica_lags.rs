@@ -2,11 +2,11 @@
 
 use crate::context::Context;
 use crate::print::Format;
+use futures::future::{join, join_all};
+use model::Rejection;
 use rpc_client::pb::etcdserverpb::{Member, MemberListRequest, StatusRequest};
 use rpc_client::pb::quorate::console::v1::ReplicaStatus;
 use rpc_client::{Client, Options};
-use futures::future::{join, join_all};
-use model::Rejection;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -89,7 +89,9 @@ async fn fault(context: &Context, learner: &Member) -> Option<Fault> {
         Ok(Ok(status)) => (status.leader == 0).then_some(Fault::CutOff),
         // A learner that runs etcd refuses a login.
         Ok(Err(error)) if error.is(Rejection::NotSupportedForLearner) => None,
-        Ok(Err(error)) if !error.is_transient() && !matches!(error, rpc_client::Error::Unreachable(_)) => None,
+        Ok(Err(error)) if !error.is_transient() && !matches!(error, rpc_client::Error::Unreachable(_)) => {
+            None
+        }
         Ok(Err(_)) | Err(_) => Some(Fault::Silent),
     }
 }

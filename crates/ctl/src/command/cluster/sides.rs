@@ -2,9 +2,9 @@
 
 use super::endpoint::status_at;
 use crate::context::Context;
+use futures::future::join_all;
 use rpc_client::Client;
 use rpc_client::pb::etcdserverpb::{MemberListRequest, StatusResponse};
-use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::timeout;

@@ -3,8 +3,8 @@
 use super::endpoint::status_at;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use rpc_client::pb::etcdserverpb::StatusResponse;
 use futures::future::try_join_all;
+use rpc_client::pb::etcdserverpb::StatusResponse;
 use std::collections::BTreeSet;
 
 pub(super) async fn choose(context: &Context) -> Result<&str> {

@@ -11,8 +11,8 @@ use crate::print::console::json;
 use crate::print::{Format, Summary, age, top};
 use crate::{advice, go};
 use clap::Args;
-use rpc_client::pb::quorate::console::v1::{OverviewRequest, OverviewResponse};
 use futures::future::OptionFuture;
+use rpc_client::pb::quorate::console::v1::{OverviewRequest, OverviewResponse};
 use std::time::Duration;
 
 /// Documentation of the command.

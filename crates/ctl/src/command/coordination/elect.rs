@@ -9,9 +9,9 @@ use crate::grammar::parse_ttl;
 use crate::manual::Page;
 use crate::print::Report;
 use clap::Args;
+use prost::Message;
 use rpc_client::pb::etcdserverpb::RangeResponse;
 use rpc_client::{Election, Observer};
-use prost::Message;
 use std::time::Duration;
 
 const LOST: &str = "elect: session expired: the leadership is lost";

@@ -2,9 +2,9 @@
 
 use crate::advice;
 use crate::exit::Failure;
+use model::Rejection;
 use rpc_client::pb::etcdserverpb::{LeaseTimeToLiveRequest, StatusRequest};
 use rpc_client::{Lapse, Session};
-use model::Rejection;
 use std::fmt::Display;
 use std::time::Duration;
 

@@ -9,8 +9,8 @@ use crate::manual::Page;
 use crate::print::console::difference;
 use bytes::Bytes;
 use clap::Args;
-use rpc_client::pb::quorate::console::v1::{DiffRequest, DiffResponse};
 use futures::StreamExt;
+use rpc_client::pb::quorate::console::v1::{DiffRequest, DiffResponse};
 use std::ffi::OsString;
 
 /// Documentation of the command.

@@ -12,12 +12,12 @@ use crate::print::attribution::author;
 use crate::print::console::{json, timed_change};
 use crate::print::{Format, Summary};
 use clap::Args;
+use futures::StreamExt;
 use rpc_client::pb::quorate::attribution::v1::{
     Author, AuthorsRequest, AuthorsResponse, KeyRevision, WatchersRequest,
 };
 use rpc_client::pb::quorate::console::v1::{Change, HistoryRequest, HistoryResponse, RevisionTime};
 use rpc_client::{Client, kv};
-use futures::StreamExt;
 use std::ffi::OsString;
 
 /// Documentation of the command.

@@ -10,9 +10,9 @@ use crate::print::console::search_match;
 use crate::progress::{Bar, KEYS};
 use bytes::Bytes;
 use clap::Args;
+use futures::StreamExt;
 use rpc_client::pb::quorate::console::v1::search_request::Target;
 use rpc_client::pb::quorate::console::v1::{SearchRequest, SearchResponse};
-use futures::StreamExt;
 use std::ffi::OsString;
 
 /// Documentation of the command.

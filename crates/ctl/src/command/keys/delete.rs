@@ -9,9 +9,9 @@ use crate::manual::Page;
 use crate::print::Report;
 use bytes::Bytes;
 use clap::Args;
+use import::prefix::Revisions;
 use rpc_client::pb::etcdserverpb::{DeleteRangeRequest, RangeRequest};
 use rpc_client::{Client, kv};
-use import::prefix::Revisions;
 use std::ffi::{OsStr, OsString};
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {

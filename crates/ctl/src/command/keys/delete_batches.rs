@@ -3,14 +3,14 @@
 use crate::context::revision;
 use crate::exit::{Failure, Result};
 use bytes::Bytes;
+use import::prefix::Revisions;
+use model::{ChangeTag, KeyRange};
 use rpc_client::pb::etcdserverpb::request_op::Request;
 use rpc_client::pb::etcdserverpb::response_op::Response;
 use rpc_client::pb::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, RangeRequest, RequestOp, TxnRequest,
 };
 use rpc_client::{Client, kv};
-use model::{ChangeTag, KeyRange};
-use import::prefix::Revisions;
 use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {

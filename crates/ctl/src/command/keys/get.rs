@@ -8,9 +8,9 @@ use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::{Format, Printer, Report};
 use clap::Args;
+use futures::StreamExt;
 use rpc_client::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
 use rpc_client::pb::etcdserverpb::{RangeRequest, RangeResponse};
-use futures::StreamExt;
 use std::ffi::OsString;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {

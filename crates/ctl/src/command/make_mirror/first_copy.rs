@@ -4,11 +4,11 @@ use crate::command::keys::delete_batches::delete_as_part;
 use crate::context::revision;
 use crate::undo;
 use bytes::Bytes;
+use import::prefix::Revisions;
+use model::{ChangeTag, Rejection};
 use rpc_client::pb::etcdserverpb::request_op::Request;
 use rpc_client::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use rpc_client::{Client, Outcome, kv, outlast_outage};
-use model::{ChangeTag, Rejection};
-use import::prefix::Revisions;
 
 /// Writes the first copy, and collects its revisions.
 pub(super) struct FirstCopy<'a> {

@@ -12,6 +12,8 @@ use crate::manual::Page;
 use crate::print::Summary;
 use bytes::Bytes;
 use clap::{ArgAction, Args, ValueHint};
+use first_copy::FirstCopy;
+use overlap::{Side, overlaps};
 use rpc_client::kv::{self, prefix_end};
 use rpc_client::pb::etcdserverpb::request_op::Request;
 use rpc_client::pb::etcdserverpb::{
@@ -19,8 +21,6 @@ use rpc_client::pb::etcdserverpb::{
 };
 use rpc_client::pb::mvccpb::event::EventType;
 use rpc_client::{Client, Outcome, Tls, outlast_outage};
-use first_copy::FirstCopy;
-use overlap::{Side, overlaps};
 use stale::{Policy, StaleKeys};
 use std::cell::Cell;
 use std::collections::HashSet;

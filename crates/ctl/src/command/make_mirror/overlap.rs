@@ -1,9 +1,11 @@
 //! Finds out whether the destination of a mirror overlaps its source, where `--prune` would delete original keys.
 
 use bytes::Bytes;
-use rpc_client::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, RangeRequest};
-use rpc_client::{Client, Result, outlast_outage};
 use model::Rejection;
+use rpc_client::pb::etcdserverpb::{
+    LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, RangeRequest,
+};
+use rpc_client::{Client, Result, outlast_outage};
 use std::hash::{BuildHasher, RandomState};
 
 /// TTL of the lease that marks the destination, in seconds.

@@ -5,11 +5,11 @@ use super::first_copy::FirstCopy;
 use crate::exit::{Failure, Result};
 use crate::go::quote;
 use bytes::Bytes;
+use model::Rejection;
 use rpc_client::pb::etcdserverpb::RangeRequest;
 use rpc_client::{Client, kv, outlast_outage};
-use model::Rejection;
-use support::seeded_bugs::seeded_bug;
 use std::collections::HashSet;
+use support::seeded_bugs::seeded_bug;
 
 /// Keys in one read.
 const PAGE: i64 = 1000;

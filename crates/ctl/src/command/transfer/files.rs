@@ -99,7 +99,9 @@ fn read_file(path: &Path, options: &Options, counter: &mut Counter) -> Result<io
         name: path.to_owned(),
         ..options.clone()
     };
-    Ok(import::key_file::read(&mut input, &options, &mut || counter.add()))
+    Ok(import::key_file::read(&mut input, &options, &mut || {
+        counter.add()
+    }))
 }
 
 fn name(path: &Path) -> String {

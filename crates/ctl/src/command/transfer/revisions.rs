@@ -12,13 +12,13 @@ use crate::replay::Replay;
 use crate::{go, progress, undo};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
+use import::prefix::Revisions;
+use model::KeyRange;
 use rpc_client::pb::etcdserverpb::RangeRequest;
 use rpc_client::pb::mvccpb::KeyValue;
 use rpc_client::pb::quorate::attribution::v1::{Author, AuthorsRequest, KeyRevision, author::Kind};
 use rpc_client::pb::quorate::console::v1::RevisionTime;
 use rpc_client::{Client, kv};
-use model::KeyRange;
-use import::prefix::Revisions;
 use serde_json::json;
 use std::collections::{HashMap, HashSet, VecDeque};
 

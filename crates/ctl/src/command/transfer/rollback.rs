@@ -14,8 +14,8 @@ use crate::progress::Counter;
 use crate::{go, shell};
 use bytes::Bytes;
 use clap::Args;
-use model::KeyRange;
 use import::prefix::{Change, ChangeError, Pages, Revisions, Sorted, Sorter};
+use model::KeyRange;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 

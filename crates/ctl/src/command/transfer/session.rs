@@ -7,9 +7,9 @@ use crate::exit::{Failure, Result};
 use crate::print::Printer;
 use crate::undo;
 use bytes::Bytes;
-use rpc_client::pb::etcdserverpb::RangeRequest;
-use model::{KeyRange, Rejection};
 use import::prefix::{CallError, Cluster, Error, RunError};
+use model::{KeyRange, Rejection};
+use rpc_client::pb::etcdserverpb::RangeRequest;
 use std::ffi::OsString;
 
 /// Where to find keys whose history is gone.

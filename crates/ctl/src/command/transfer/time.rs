@@ -8,13 +8,13 @@ use crate::go;
 use crate::print::age::now_ms;
 use crate::print::console::time;
 use bytes::Bytes;
-use rpc_client::pb::quorate::console::v1::cluster_event::Kind;
-use rpc_client::pb::quorate::console::v1::{ClusterEvent, HistoryRequest, OverviewRequest, RevisionTime};
-use rpc_client::{Client, kv};
 use futures::StreamExt;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use model::KeyRange;
+use rpc_client::pb::quorate::console::v1::cluster_event::Kind;
+use rpc_client::pb::quorate::console::v1::{ClusterEvent, HistoryRequest, OverviewRequest, RevisionTime};
+use rpc_client::{Client, kv};
 
 /// Parses a time, or a duration before now, to milliseconds since 1970.
 pub fn parse(text: &str) -> Result<i64, String> {

@@ -2,9 +2,9 @@
 
 use crate::blocking::BlockingClient;
 use crate::web::json::{CallError, INTERNAL, INVALID_ARGUMENT};
+use import::key_file::{PreviewError, Upload};
 use rpc_client::Client;
 use rpc_client::pb::quorate::attribution::v1::{PreviewImportRequest, PreviewImportResponse};
-use import::key_file::{PreviewError, Upload};
 
 /// The default of the servers.
 pub(super) const TXN_OPS_MAX: usize = 128;

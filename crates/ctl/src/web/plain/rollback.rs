@@ -3,9 +3,9 @@
 use super::import::TXN_OPS_MAX;
 use crate::blocking::BlockingClient;
 use crate::web::json::{CallError, INTERNAL, INVALID_ARGUMENT};
+use import::prefix::PreviewLimits;
 use rpc_client::Client;
 use rpc_client::pb::quorate::attribution::v1::{PreviewRollbackRequest, PreviewRollbackResponse};
-use import::prefix::PreviewLimits;
 
 pub(super) async fn preview(
     client: &Client,

@@ -3,12 +3,12 @@
 use super::super::json::{CallError, UNIMPLEMENTED};
 use crate::replay::Replay;
 use bytes::Bytes;
-use rpc_client::pb::etcdserverpb::{LeaseLeasesRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse};
-use rpc_client::pb::mvccpb::KeyValue;
-use rpc_client::{Client, kv};
 use console::{ChangeVisitor, HistoryRead, Leases, QueryError, Source, Version, VersionVisitor};
 use model::{EventKind, KeyRange, LeaseId, Revision, RevisionKey};
 use prost::Message;
+use rpc_client::pb::etcdserverpb::{LeaseLeasesRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse};
+use rpc_client::pb::mvccpb::KeyValue;
+use rpc_client::{Client, kv};
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};

@@ -3,9 +3,9 @@
 use super::parent::{ParserLimits, parse_with};
 use super::{GREETING, program};
 use crate::key_file::{PreviewError, Upload, upload};
+use crate::prefix::{TempFiles, new_kv};
 use flate2::{Compression, write::GzEncoder};
 use model::pb::quorate::attribution::v1::PreviewImportRequest;
-use crate::prefix::{TempFiles, new_kv};
 use std::cell::RefCell;
 use std::io::Write;
 use std::path::{Path, PathBuf};

@@ -2,11 +2,11 @@
 //! What it may do follows from the log of those writes, not from a second comparison.
 
 use crate::key_file::{Contents, ImportBug, Merger, Options, read};
+use crate::prefix::{CallError, Cluster, Difference, EventVisitor, History, Kv, Plan, Revisions, Scope};
 use bytes::Bytes;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest};
 use model::pb::quorate::attribution::v1::DescribeChangeResponse;
 use model::{KeyRange, Rejection};
-use crate::prefix::{CallError, Cluster, Difference, EventVisitor, History, Kv, Plan, Revisions, Scope};
 use std::collections::{BTreeMap, BTreeSet};
 use support::SplitMix64;
 

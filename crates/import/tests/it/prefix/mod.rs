@@ -5,15 +5,15 @@ mod plans;
 mod restricted;
 mod undo;
 
-use state_machine::{Client, StateMachine};
 use bytes::Bytes;
+use import::prefix::{Action, CallError, Cluster, Policy, PrefixBug, Revisions};
 use model::pb::etcdserverpb::{
     DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest, RangeResponse,
     TxnRequest,
 };
 use model::{ClusterId, Command, KeyRange, LogIndex, Rejection, Request, Response, Term};
 use mvcc::Read;
-use import::prefix::{Action, CallError, Cluster, Policy, PrefixBug, Revisions};
+use state_machine::{Client, StateMachine};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;

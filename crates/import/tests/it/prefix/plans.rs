@@ -2,11 +2,11 @@
 
 use crate::prefix::{Keys, Member, PREFIX};
 use bytes::Bytes;
-use model::pb::etcdserverpb::CompactionRequest;
-use model::{KeyRange, Request};
 use import::prefix::{
     Action, Difference, Kv, Pages, Plan, PlanBug, Revisions, Scope, Sorted, Sorter, TempFiles, new_kv,
 };
+use model::pb::etcdserverpb::CompactionRequest;
+use model::{KeyRange, Request};
 use std::collections::BTreeMap;
 use std::env::temp_dir;
 use support::SplitMix64;

@@ -4,11 +4,11 @@
 use crate::prefix::Member;
 use crate::prefix::plans::ensure;
 use bytes::Bytes;
+use import::prefix::{CallError, Cluster, Neighbours, Plan, Revisions, Scope, new_kv};
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest};
 use model::{Command, KeyRange, Rejection};
 use prost::Message;
-use import::prefix::{CallError, Cluster, Neighbours, Plan, Revisions, Scope, new_kv};
 use std::collections::BTreeMap;
 
 const WRITABLE: [&str; 2] = ["a/x/", "p/"];

@@ -4,8 +4,11 @@
 
 use crate::prefix::plans::ensure;
 use crate::prefix::{Keys, Member, open};
-use state_machine::changes::{ChangeBug, Operation};
 use bytes::Bytes;
+use import::prefix::{
+    Action, CallError, Change, ChangeError, Cluster, Difference, EventVisitor, History, Plan, Revisions,
+    Scope, UndoBug, new_kv,
+};
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::pb::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest,
@@ -13,10 +16,7 @@ use model::pb::etcdserverpb::{
 use model::pb::quorate::attribution::v1::DescribeChangeResponse;
 use model::{ChangeTag, KeyRange, Rejection, Request, Response, Revision};
 use mvcc::{ChangesLimit, Kv, Read, View};
-use import::prefix::{
-    Action, CallError, Change, ChangeError, Cluster, Difference, EventVisitor, History, Plan, Revisions,
-    Scope, UndoBug, new_kv,
-};
+use state_machine::changes::{ChangeBug, Operation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::env::temp_dir;
 use std::io;

@@ -2,9 +2,9 @@
 
 use super::{InitialMembers, RegistryOptions};
 use anyhow::{Context, bail};
-use rpc_client::{Client, Tls};
 use config::Config;
 use rpc_client::discovery::{DiscoveryClient, Resolver};
+use rpc_client::{Client, Tls};
 use state_machine::membership::{Cluster, InitialCluster};
 use tracing::{info, warn};
 
@@ -112,7 +112,10 @@ fn joined(
         found => found,
     };
     let cluster = found.inspect_err(|error| {
-        if matches!(error, rpc_client::discovery::Error::Full(_) | rpc_client::discovery::Error::DuplicateId) {
+        if matches!(
+            error,
+            rpc_client::discovery::Error::Full(_) | rpc_client::discovery::Error::DuplicateId
+        ) {
             warn!("do not reuse discovery token; generate a new one to bootstrap a cluster");
         }
     })?;
@@ -127,7 +130,11 @@ fn joined(
 /// Returns the ID and the entry with which this member registers.
 fn registration(config: &Config, advertised: &[String], token: &str) -> anyhow::Result<(String, String)> {
     let own = InitialCluster {
-        members: [(config.name.clone(), state_machine::membership::check_urls(advertised)?)].into(),
+        members: [(
+            config.name.clone(),
+            state_machine::membership::check_urls(advertised)?,
+        )]
+        .into(),
     };
     let cluster = Cluster::bootstrap(&own, token)?;
     let member = cluster

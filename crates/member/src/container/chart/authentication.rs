@@ -1,12 +1,12 @@
 //! Turns authentication on, with the root password of the release's Secret.
 
 use super::cluster::Access;
-use rpc_client::{Client, Options};
 use model::Rejection;
 use model::pb::etcdserverpb::{
     AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest, AuthUserAddRequest, AuthUserDeleteRequest,
     AuthUserGrantRoleRequest, AuthUserListRequest,
 };
+use rpc_client::{Client, Options};
 use tracing::info;
 
 const ROOT: &str = "root";

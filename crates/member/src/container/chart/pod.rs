@@ -10,8 +10,8 @@ use super::rules::start::{self, AfterExit, EXISTING, EmptyPod, Exit, FOUNDER, St
 use super::volume::{DATA, LEARNER, PROMOTING, Volume};
 use super::{authentication, founding, network};
 use crate::container::variables::{CONVERT_STORE, is_on, optional, required};
-use config::command_line::{self, CommandLineError, Request};
 use crate::signal::Signals;
+use config::command_line::{self, CommandLineError, Request};
 use model::pb::etcdserverpb::{MemberAddRequest, MemberPromoteRequest};
 use std::cell::Cell;
 use std::convert::Infallible;

@@ -2,8 +2,8 @@
 
 use model::pb::etcdserverpb::{AlarmMember, AlarmType, Member};
 use model::pb::quorate::console::v1::{ClusterEvent, Leadership, MemberOverview, MemberStatus};
-use std::time::Duration;
 use monitor::recent::{Audience, Changes, ClusterState, Event, Events, RecentEvents};
+use std::time::Duration;
 
 /// Three members that have run for an hour, as member 1 sees them. Member 3 leads.
 struct Cluster {

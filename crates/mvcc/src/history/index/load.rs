@@ -5,11 +5,11 @@ use crate::format::kv::Fields;
 use crate::format::{LogRow, log_revision};
 use crate::{MvccBug, Result, View};
 use model::{Revision, RevisionKey};
-use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::ops::Bound;
 use std::sync::atomic::Ordering::Relaxed;
 use storage::ColumnFamily;
+use support::seeded_bugs::seeded_bug;
 
 /// A step ends with the revision in which it reaches this many chunks' worth of changes, or these bytes.
 const STEP_CHUNKS: u64 = 4;

@@ -15,9 +15,9 @@ use crate::counts::index::KeyCountIndex;
 use crate::format::PreviousVersion;
 use model::{Revision, RevisionKey};
 use parking_lot::RwLock;
-use support::seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use support::seeded_bugs::seeded_bug;
 
 /// Links from which the next revision begins a new block. Memory is freed in whole blocks.
 const BLOCK_LINKS: usize = 4096;

@@ -1,7 +1,7 @@
 //! Names the certificate for which a handshake has failed. The errors of rustls have no room for that.
 
-use support::quoting::Name;
 use std::cell::Cell;
+use support::quoting::Name;
 use x509::Certificate;
 
 tokio::task_local! {

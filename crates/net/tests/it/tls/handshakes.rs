@@ -1,10 +1,10 @@
 //! Tests of accepted and rejected certificates, and of the error messages on both sides.
 
 use crate::tls::pki::{Leaf, TestCa, self_signed_leaf};
+use net::tls::{AllowedNames, Client, KeyPairPaths, Options, Protocol, Server};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, ServerConnection};
 use std::io;
-use net::tls::{AllowedNames, Client, KeyPairPaths, Options, Protocol, Server};
 
 /// Errors of both sides, as they are logged.
 #[derive(Debug, Default, PartialEq)]

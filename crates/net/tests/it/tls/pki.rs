@@ -1,5 +1,6 @@
 //! Test CAs and certificates in files.
 
+use net::tls::KeyPairPaths;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SanType,
@@ -9,7 +10,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 use time::OffsetDateTime;
-use net::tls::KeyPairPaths;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 

@@ -1,12 +1,12 @@
 //! Handshakes of a build with AWS-LC and Go's `crypto/tls`, which etcd uses.
 
 use crate::tls::pki::{Leaf, TestCa};
+use net::tls::{Client, Options, Server};
 use rustls::{ClientConnection, Connection, NamedGroup, ServerConnection};
 use std::io::Write;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
-use net::tls::{Client, Options, Server};
 
 /// Lets Go take the other side, with certificates on both. Returns the key exchange as each side reports it.
 fn negotiate(role_of_go: &str, go_debug: &str) -> (NamedGroup, String) {

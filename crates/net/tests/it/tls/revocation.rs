@@ -1,12 +1,12 @@
 //! Tests of certificates that are revoked while their connections are open.
 
 use crate::tls::pki::{Leaf, TestCa};
+use net::tls::{Client, KeyPairPaths, Options, RevocableStream, Server};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, HandshakeKind};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
-use net::tls::{Client, KeyPairPaths, Options, RevocableStream, Server};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 

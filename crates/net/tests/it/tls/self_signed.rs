@@ -2,13 +2,13 @@
 
 use crate::tls::handshakes::{Outcome, handshake};
 use crate::tls::pki::{Leaf, TestCa, now};
+use net::tls::{Certificate, Client, Resolver, Server, self_signed};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use std::io;
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
-use net::tls::{Certificate, Client, Resolver, Server, self_signed};
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 

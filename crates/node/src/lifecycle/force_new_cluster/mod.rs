@@ -8,14 +8,14 @@
 //! these entries like any others, so they need no snapshot.
 
 use crate::SiteBug;
-use state_machine::membership::{Change, Cluster, Member, Raise, SiteChange};
 use model::MemberId;
 use prost::Message;
 use raft_engine::ChangeKind;
 use raft_engine::consensus::HardState;
-use support::seeded_bugs::seeded_bug;
 use startup::{Fault, Promotion};
+use state_machine::membership::{Change, Cluster, Member, Raise, SiteChange};
 use std::collections::BTreeSet;
+use support::seeded_bugs::seeded_bug;
 use wal::{Record, Recovered, Wal};
 
 #[cfg(test)]

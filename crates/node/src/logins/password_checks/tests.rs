@@ -1,12 +1,12 @@
 //! A model of logins in simulated time. It knows only the users' plain passwords and what a client can observe.
 
 use super::{Address, AddressCredit, Login, LoginBug, PasswordChecks};
-use state_machine::auth::{AuthStore, PasswordCacheBug, Tokens};
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, Request};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use state_machine::auth::{AuthStore, PasswordCacheBug, Tokens};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;

@@ -6,12 +6,12 @@ use crate::OverlapBug;
 use crate::jobs::job::Job;
 use crate::state::core::Core;
 use model::MemberEvent;
-use support::seeded_bugs::seeded_bug;
 use startup::repair::decide::{Reaction, Voters, react};
 use startup::repair::{Damage, Part};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage::{Backend, Trouble};
+use support::seeded_bugs::seeded_bug;
 
 /// Interval of checks without a known problem. Engines record damage, but wake no thread.
 const QUIET_INTERVAL: Duration = Duration::from_secs(1);

@@ -8,13 +8,13 @@ use crate::{Error, Maintenance, OverlapBug, Result};
 use bytes::Bytes;
 use model::MemberId;
 use raft_engine::{Checkpoint, Transport};
-use support::seeded_bugs::seeded_bug;
 use startup::engines::{engine_files, identify};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage::{Backend, Pace, Verified};
+use support::seeded_bugs::seeded_bug;
 
 /// A snapshot that waits for its verification.
 pub(super) struct Outgoing {

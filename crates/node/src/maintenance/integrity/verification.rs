@@ -3,12 +3,12 @@
 use super::{Integrity, IntegrityBug};
 use crate::jobs::job::{Job, NEVER};
 use crate::state::shared::Shared;
-use support::seeded_bugs::seeded_bug;
 use startup::repair::Part;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use storage::{Pace, Verified};
+use support::seeded_bugs::seeded_bug;
 
 /// A tenth of a cheap disk's rate. 20 GB take ten minutes.
 const BYTES_PER_SECOND: u64 = 32 << 20;

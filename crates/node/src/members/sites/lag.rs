@@ -9,10 +9,10 @@ use super::SiteBug;
 use super::replica::ReplicaState;
 use crate::members::MemberState;
 use crate::state::core::Core;
-use support::seeded_bugs::seeded_bug;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use tokio::time::{sleep, timeout};
 
 /// Election timeouts for which a barrier may wait for a known leader. The default of `--leader-loss-timeout` is the same.

@@ -5,10 +5,10 @@ use super::{SiteBug, SiteError};
 use crate::{Caller, Members};
 use model::pb::quorate::sites::v1::{PromoteRequest, PromoteResponse, StateResponse};
 use model::{MemberId, Rejection, Revision};
-use support::seeded_bugs::seeded_bug;
 use startup::Supervisor;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use tokio::time::sleep;
 
 /// Time for which a replica holds its log, within which it must learn of the promotion.

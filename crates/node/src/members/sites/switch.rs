@@ -6,11 +6,11 @@ use super::{SiteBug, SiteError};
 use crate::capabilities::{Capability, first_without};
 use crate::engine::state_machine::encode_step;
 use crate::{Caller, Error, Members};
-use state_machine::membership::{Cluster, SiteChange};
 use model::pb::quorate::sites::v1::switch_step::Action;
 use model::pb::quorate::sites::v1::{SwitchRequest, SwitchResponse, SwitchStep};
 use model::{MemberId, Rejection};
 use raft_engine::Replication;
+use state_machine::membership::{Cluster, SiteChange};
 use support::seeded_bugs::seeded_bug;
 use tokio::time::sleep;
 

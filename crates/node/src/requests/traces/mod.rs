@@ -8,7 +8,6 @@ mod log_times;
 mod requests;
 
 use crate::options::environment::Clock;
-use telemetry::traces::{Span, SpanContext, TracedRequest, Tracer};
 use log_times::LogTimes;
 use parking_lot::Mutex;
 pub(crate) use requests::TracedEntry;
@@ -17,6 +16,7 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use telemetry::traces::{Span, SpanContext, TracedRequest, Tracer};
 use tokio::sync::Notify;
 
 /// Maximum number of requests that wait to be announced.

@@ -1,10 +1,10 @@
 //! Traced requests that have not been applied yet.
 
 use crate::requests::pending::RequestIdHasher;
-use telemetry::traces::SpanContext;
 use std::collections::{HashMap, VecDeque};
 use std::hash::BuildHasherDefault;
 use std::time::Duration;
+use telemetry::traces::SpanContext;
 
 /// Maximum number of requests. Other members can announce any number.
 const REQUESTS_MAX: usize = 4096;

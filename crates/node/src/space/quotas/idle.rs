@@ -3,9 +3,9 @@
 use super::{Parts, QuotaUsage, ScopeUsage};
 use crate::space::SpaceBug;
 use mvcc::{Store, View};
-use support::seeded_bugs::seeded_bug;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
+use support::seeded_bugs::seeded_bug;
 
 /// Remembers the view whose usage is published, so that it is read only once.
 #[derive(Default)]

@@ -4,11 +4,11 @@
 use super::idle::IdleMeasurement;
 use super::{Measured, Parts, Quota, QuotaUsage};
 use crate::space::SpaceBug;
-use state_machine::auth::AuthSnapshot;
 use mvcc::{Store, Usage, UsageChanges};
-use support::seeded_bugs::seeded_bug;
+use state_machine::auth::AuthSnapshot;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use support::seeded_bugs::seeded_bug;
 
 /// Progress of measuring the usage of all quotas.
 #[derive(Default)]

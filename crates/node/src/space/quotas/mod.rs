@@ -26,16 +26,16 @@ pub(crate) use measurement::{Measurement, Step};
 use super::SpaceBug;
 use crate::Result;
 use arc_swap::{ArcSwap, ArcSwapOption};
-use state_machine::auth::{AuthSnapshot, Principal};
 use bytes::Bytes;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::pb::etcdserverpb::{PutRequest, RequestOp};
 use model::{KeyRange, Request};
 use mvcc::{Read, Usage, UsageChanges, View};
-use support::seeded_bugs::seeded_bug;
+use state_machine::auth::{AuthSnapshot, Principal};
 use std::fmt;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use support::seeded_bugs::seeded_bug;
 
 /// Approximate size of a new key apart from its key and value: revisions, version and lease.
 const KEY_OVERHEAD: usize = 16;

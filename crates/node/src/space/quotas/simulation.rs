@@ -5,13 +5,13 @@
 use super::{Measurement, Quota, QuotaScope, QuotaUsage, Step, StoreSpace};
 use crate::space::SpaceBug;
 use crate::space::recovery::Compactor;
-use state_machine::auth::{AuthSnapshot, Principal};
 use bytes::Bytes;
 use model::pb::etcdserverpb::PutRequest;
 use model::{KeyRange, Request, Revision};
 use mvcc::{Progress, Read, Store, Writer};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use state_machine::auth::{AuthSnapshot, Principal};
 use std::sync::Arc;
 use storage::memory::MemoryBackend;
 

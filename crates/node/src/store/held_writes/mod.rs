@@ -16,12 +16,12 @@ use bytes::Bytes;
 use layers::{Layer, LayeredSnapshot};
 use parking_lot::Mutex;
 use raft_engine::{DelayBug, EntryRange};
-use support::seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 use storage::{Backend, Batch, ColumnFamily, Error, Extent, KeyFilter, Result, Sizes, Snapshot};
+use support::seeded_bugs::{SeededBug, seeded_bug};
 
 /// Number of held changes from which background work must not add more.
 const OPS_MAX: usize = 100_000;

@@ -7,15 +7,15 @@ use super::ages::Ages;
 use crate::space::CompactionBug;
 use crate::state::inner::NodeInner;
 use bytes::{Buf, BufMut};
-use state_machine::lineage::{Lineage, Relation, Terms};
 use model::Revision;
-use support::seeded_bugs::seeded_bug;
+use state_machine::lineage::{Lineage, Relation, Terms};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use support::member_dir;
+use support::seeded_bugs::seeded_bug;
 
 /// Minimum time between two writes, for a retention of a few seconds.
 const SAVE_INTERVAL_MIN: Duration = Duration::from_millis(500);

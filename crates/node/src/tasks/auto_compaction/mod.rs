@@ -15,9 +15,9 @@ use file::AgesFile;
 use model::pb::etcdserverpb::CompactionRequest;
 use model::{Rejection, Request, Revision};
 use mvcc::Read;
-use support::seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Interval between compactions in revision mode.
 const REVISIONS_INTERVAL: Duration = Duration::from_secs(5 * 60);

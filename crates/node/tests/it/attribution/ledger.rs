@@ -1,11 +1,11 @@
 //! Random histories of a small store, of which the ledger sees only what a member would.
 
-use node::attribution::pb::leased_key_event::Kind;
-use node::attribution::{LeaseClient, Ledger, LedgerBug, Limits, merge_lease, pb};
 use model::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use model::pb::mvccpb::KeyValue;
 use model::{Command, EventKind, LeaseId, Request, Revision};
 use mvcc::{KeyChange, RevisionChanges};
+use node::attribution::pb::leased_key_event::Kind;
+use node::attribution::{LeaseClient, Ledger, LedgerBug, Limits, merge_lease, pb};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::sync::Arc;

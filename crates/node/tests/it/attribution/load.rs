@@ -142,7 +142,8 @@ fn keys_without_a_slash_have_prefixes_too() {
             load.add(Source::User("ada"), key.as_bytes(), request(0), 2);
         }
         let rows = fold_prefixes(&sum_rows(load.report(true, Duration::ZERO).prefixes));
-        let row = |row: &node::attribution::pb::LoadRow| format!("{} {}", row.name.escape_ascii(), row.requests);
+        let row =
+            |row: &node::attribution::pb::LoadRow| format!("{} {}", row.name.escape_ascii(), row.requests);
         Vec::from_iter(top_rows(rows, 2).iter().map(row))
     };
     for (prefix, suffix) in [

@@ -1,11 +1,11 @@
 //! Random histories of keys that are named after their lease, compared with the requests that have created them.
 
-use node::attribution::pb::leased_key::Origin;
-use node::attribution::{Ledger, Limits};
 use lease::lock::{Attempt, Queue};
 use model::pb::etcdserverpb::TxnRequest;
 use model::{Command, EventKind, LeaseId, Request, Revision, encode_key_value};
 use mvcc::{KeyChange, RevisionChanges};
+use node::attribution::pb::leased_key::Origin;
+use node::attribution::{Ledger, Limits};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use support::SplitMix64;

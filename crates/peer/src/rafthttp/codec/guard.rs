@@ -6,12 +6,12 @@
 
 use super::message::{Entry, Message, kind};
 use bytes::Bytes;
-use state_machine::membership::{Change, ChangeKind, Version, check_urls, convert_v2_request};
 use model::pb::etcdserverpb::RequestHeader;
 use model::{MemberId, V2Request};
 use prost::Message as _;
 use raft_engine::ConfChange;
 use raft_engine::wire::{Fields, Malformed};
+use state_machine::membership::{Change, ChangeKind, Version, check_urls, convert_v2_request};
 
 /// The reason why a message must not be sent.
 pub type Reason = &'static str;

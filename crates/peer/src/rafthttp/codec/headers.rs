@@ -1,11 +1,11 @@
 //! HTTP headers with which members identify themselves and the receiver.
 
+use crate::Identity;
 use http::header::HOST;
 use http::request::Builder;
 use http::{HeaderMap, HeaderName, HeaderValue};
-use state_machine::membership::{Version, check_urls};
 use model::MemberId;
-use crate::Identity;
+use state_machine::membership::{Version, check_urls};
 use url::Url;
 
 const FROM: HeaderName = HeaderName::from_static("x-server-from");

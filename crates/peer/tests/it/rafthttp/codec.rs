@@ -2,9 +2,9 @@
 
 use crate::rafthttp::util::{entry, message, request};
 use bytes::{Bytes, BytesMut};
-use proptest::prelude::*;
 use peer::rafthttp::message::Message;
 use peer::rafthttp::stream::{Decoder, Encoder, Frame, StreamKind};
+use proptest::prelude::*;
 
 const FROM: u64 = 7;
 const TO: u64 = 9;

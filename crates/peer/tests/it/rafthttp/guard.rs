@@ -1,10 +1,10 @@
 //! Tests that messages which stop an etcd are never sent.
 
 use crate::rafthttp::util::{entry, message, request};
-use state_machine::membership::{Change, Member, Version};
 use model::{Command, MemberId, Request};
-use raft_engine::wire::{put_bytes, put_number};
 use peer::rafthttp::guard::check;
+use raft_engine::wire::{put_bytes, put_number};
+use state_machine::membership::{Change, Member, Version};
 
 const ETCD: Version = Version::new(3, 7);
 

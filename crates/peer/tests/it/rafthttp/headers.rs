@@ -1,10 +1,10 @@
 //! Tests of the headers that identify members.
 
 use http::{HeaderMap, Request};
-use state_machine::membership::Version;
 use model::{ClusterId, MemberId};
 use peer::Identity;
 use peer::rafthttp::headers::{check, is_addressed_to, sign};
+use state_machine::membership::Version;
 
 fn identity(cluster: u64, member: u64) -> Identity {
     Identity {

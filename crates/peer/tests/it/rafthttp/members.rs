@@ -1,6 +1,8 @@
 //! Tests of raft messages between members.
 
-use crate::rafthttp::util::{FailingConnector, Node, append, entry, eventually, heartbeat, message, pair, request};
+use crate::rafthttp::util::{
+    FailingConnector, Node, append, entry, eventually, heartbeat, message, pair, request,
+};
 use model::MemberId;
 use node::Peers as _;
 use peer::Plain;

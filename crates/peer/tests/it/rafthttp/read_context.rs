@@ -1,9 +1,9 @@
 //! Tests of contexts of linearizable reads.
 
 use crate::rafthttp::util::message;
-use raft_engine::wire::put_bytes;
 use peer::rafthttp::message::{Entry, Message};
 use peer::rafthttp::read_context::{ReadContexts, extract};
+use raft_engine::wire::put_bytes;
 
 fn read(kind: u64, context: &[u8]) -> Message {
     let mut entry = Vec::new();

@@ -4,10 +4,10 @@ use crate::rafthttp::util::{message, pair};
 use bytes::BytesMut;
 use model::MemberId;
 use model::pb::etcdserverpb as pb;
-use raft_engine::Checkpoint;
-use raft_engine::wire::{put_bytes, put_number};
 use peer::rafthttp::message::Message;
 use peer::rafthttp::snapshot_body::{decode_message, encode_message, metadata, with_snapshot, without_data};
+use raft_engine::Checkpoint;
+use raft_engine::wire::{put_bytes, put_number};
 
 /// Returns a snapshot message as the raft engine creates it.
 fn snapshot_message(from: u64, to: u64) -> Message {

@@ -1,9 +1,9 @@
 //! The TLS flags of the proxy are in force, or it doesn't start.
 
 use super::flags::Values;
+use net::tls::{AllowedNames, Certificate};
 use std::time::Duration;
 use support::{Unsafe, UnsafeAllow};
-use net::tls::{AllowedNames, Certificate};
 
 const NAME_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -1,9 +1,9 @@
 //! Tests of SRV records from a fake DNS server.
 
-use rpc_client::discovery::Resolver;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use rpc_client::discovery::Resolver;
 use tokio::net::UdpSocket;
 
 /// DNS names, and priority, weight and port of their records.

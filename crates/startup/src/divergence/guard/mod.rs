@@ -16,12 +16,12 @@ use super::rivals::{Kept, Rivals};
 use super::witness::{RoundTrip, Witness};
 use crate::founding::{Founder, LISTEN_TIME, Quorum, Stage, View};
 use crate::{NodeView, PromotionBug};
-use state_machine::membership::Member;
 use model::MemberId;
-use support::seeded_bugs::seeded_bug;
+use state_machine::membership::Member;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time after its start for which a new history waits for the finding of a cluster that has called it.
 const FINDING_WAIT: Duration = Duration::from_secs(3);
@@ -482,10 +482,10 @@ fn founder_view(view: &NodeView) -> View {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::founding::{FoundingId, Record, Start};
     use crate::divergence::unnamed;
-    use state_machine::membership::Cluster;
+    use crate::founding::{FoundingId, Record, Start};
     use model::ClusterId;
+    use state_machine::membership::Cluster;
 
     /// Returns a member of the cluster with the IDs up to `size`. Each ID has the same address in every cluster.
     fn member(id: u64, size: u64, founding: u128) -> (Profile, History) {

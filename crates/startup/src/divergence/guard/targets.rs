@@ -2,8 +2,8 @@
 
 use super::Guard;
 use crate::divergence::{overlap, unnamed};
-use state_machine::membership::Member;
 use model::MemberId;
+use state_machine::membership::Member;
 
 /// Time after a choice for which the members of the dropped history are called.
 const CHOICE_CALLS_MS: u64 = 600_000;

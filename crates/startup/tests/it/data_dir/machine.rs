@@ -1,14 +1,14 @@
 //! A machine with a data directory, and what its member must have.
 
-use state_machine::StateMachine;
 use bytes::Bytes;
-use state_machine::membership::{Change, ChangeKind, Cluster, Member, Version};
 use model::pb::etcdserverpb::PutRequest;
 use model::pb::membershippb::ClusterVersionSetRequest;
 use model::{ClusterId, Command, KeyRange, MemberId, Request};
 use mvcc::Read;
 use prost::Message;
 use raft_engine::Configuration;
+use state_machine::StateMachine;
+use state_machine::membership::{Change, ChangeKind, Cluster, Member, Version};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::ops::ControlFlow;

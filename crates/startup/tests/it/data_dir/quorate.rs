@@ -1,14 +1,14 @@
 //! Quorate's use of a data directory: the real conversions, log and state machine, without Raft and threads.
 
 use super::machine::{ConfChange, IDENTITY, Machine, Payload, state_machine};
-use state_machine::{Client, StateMachine};
 use bytes::Bytes;
-use state_machine::membership::{Change, ChangeKind, Version};
 use model::{Command, LogIndex, MemberId, Term};
 use prost::Message;
 use raft_engine::Configuration;
 use raft_engine::consensus::HardState;
 use startup::data_dir::{DataDir, Disk, Options, Owned};
+use state_machine::membership::{Change, ChangeKind, Version};
+use state_machine::{Client, StateMachine};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -2,9 +2,9 @@
 
 use super::machine::{IDENTITY, Machine, copy_files};
 use super::quorate::{Quorate, etcd_directory, open, open_store, revert, take_over};
-use state_machine::ConsistentIndex;
 use model::MemberId;
 use startup::data_dir::Identity;
+use state_machine::ConsistentIndex;
 use std::fs;
 use storage::Batch;
 

@@ -1,7 +1,7 @@
 //! Settings of an empty member, with and without a wrong URL.
 
-use state_machine::membership::{Change, Cluster, InitialCluster, Member};
 use startup::founding::{Candidate, FoundingId, Record, SeedBug, Seeds, Start};
+use state_machine::membership::{Change, Cluster, InitialCluster, Member};
 
 const TOKEN: &str = "etcd-cluster";
 const RUNNING: &str = "m1=http://a1:1,m2=http://a2:1,m3=http://a3:1";

@@ -1,10 +1,10 @@
 //! A stopped member with damage, and the stores that other members send.
 
-use state_machine::ConsistentIndex;
 use bytes::Bytes;
 use model::{LogIndex, Term};
 use raft_engine::consensus::HardState;
 use startup::repair::{MemberFiles, StoreOpener};
+use state_machine::ConsistentIndex;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

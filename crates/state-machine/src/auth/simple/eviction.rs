@@ -4,9 +4,9 @@
 //! that have the most, starting with those that were only used right after their login.
 
 use super::{Table, Token, UNSET};
-use support::seeded_bugs::seeded_bug;
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::Ordering;
+use support::seeded_bugs::seeded_bug;
 
 /// Tokens that no stream holds take some 20 MB at this number. A client that logs in for each request can get there in
 /// seconds.

@@ -24,8 +24,8 @@ use model::{LogIndex, Request};
 use parking_lot::Mutex;
 use prost::Message;
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 use thiserror::Error;
 
 const PAUSE_MIN: Duration = Duration::from_secs(1);

@@ -14,10 +14,10 @@ use crate::auth::Tokens;
 use bytes::Bytes;
 use model::pb::quorate::tokens as pb;
 use model::{LogIndex, MemberId};
-use support::seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// For this long after the start of a successful round, a member takes the logins that it applies to be new.
 const IN_TOUCH_FOR: Duration = Duration::from_secs(5);

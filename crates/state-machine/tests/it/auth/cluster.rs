@@ -4,9 +4,9 @@
 //! The oracle knows only when each token was accepted, what the administrator has done, and when the cluster crashed.
 
 use crate::auth::cluster_member::{Disk, Entry, Member, TTL, run_round};
-use state_machine::auth::{AccountBug, Principal, SavingBug, SharingBug};
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, MemberId, Request, Response};
+use state_machine::auth::{AccountBug, Principal, SavingBug, SharingBug};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use support::SplitMix64;

@@ -1,10 +1,10 @@
 //! A member for the models of logins: its users, tokens and disk, without Raft or a network.
 
-use state_machine::auth::{AuthStore, Moment, Round, SavedTokens, TokenSharing, Tokens};
 use bytes::Bytes;
-use state_machine::lineage::{Lineage, Terms};
 use model::pb::quorate::tokens::TokensResponse;
 use model::{LogIndex, MemberId, Request, Response};
+use state_machine::auth::{AuthStore, Moment, Round, SavedTokens, TokenSharing, Tokens};
+use state_machine::lineage::{Lineage, Terms};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

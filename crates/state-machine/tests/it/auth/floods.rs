@@ -1,9 +1,9 @@
 //! A model of two members, at which one client logs in for each request. The other clients must not notice.
 
 use crate::auth::cluster_member::{Disk, Entry, Member, run_round};
-use state_machine::auth::EvictionBug;
 use model::pb::etcdserverpb as pb;
 use model::{Request, Response};
+use state_machine::auth::EvictionBug;
 use std::time::Duration;
 
 /// Fills the table of tokens in four seconds.

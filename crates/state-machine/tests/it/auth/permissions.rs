@@ -1,11 +1,11 @@
 //! Permissions that each part of a request needs. For each of them, a user with all others is rejected.
 
-use state_machine::auth::{AuthSnapshot, AuthStore, LeaseKeys, NoLeases, Principal, Tokens};
 use bytes::Bytes;
 use model::pb::authpb::{Permission, permission::Type};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LeaseId, LogIndex, Rejection, Request};
 use pb::{request_op, request_op::Request as Op};
+use state_machine::auth::{AuthSnapshot, AuthStore, LeaseKeys, NoLeases, Principal, Tokens};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,11 +1,11 @@
 //! Random commands, and the invariants that hold after each of them.
 
-use state_machine::auth::{AuthStore, Tokens};
 use bytes::Bytes;
 use model::pb::authpb::Permission;
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, Request};
 use proptest::prelude::*;
+use state_machine::auth::{AuthStore, Tokens};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,6 @@
 //! Runs the scripts in tests/scripts: blocks of commands, `---`, and the expected output. `UPDATE_GOLDENFILES=1`
 //! records the output again; review it before committing.
 
-use state_machine::auth::{AuthStore, NoLeases, Principal, Tokens};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -9,6 +8,7 @@ use model::pb::authpb::permission::Type;
 use model::pb::authpb::{Permission, UserAddOptions};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LogIndex, Rejection, Request, Response};
+use state_machine::auth::{AuthStore, NoLeases, Principal, Tokens};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
@@ -238,8 +238,11 @@ fn show(response: Result<Response, Rejection>) -> String {
 
 #[test]
 fn scripts_produce_the_recorded_output() {
-    test_support::golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/auth/scripts"), |script| {
-        let mut harness = Harness::new();
-        test_support::golden::run_blocks(script, |line| harness.run(line))
-    });
+    test_support::golden::check_scripts(
+        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/auth/scripts"),
+        |script| {
+            let mut harness = Harness::new();
+            test_support::golden::run_blocks(script, |line| harness.run(line))
+        },
+    );
 }

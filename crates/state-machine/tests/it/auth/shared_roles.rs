@@ -1,9 +1,9 @@
 //! Users that share roles, compared with a model that lists the keys of each role.
 
-use state_machine::auth::{AuthStore, Principal, Tokens};
 use model::pb::authpb::Permission;
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LogIndex, Request};
+use state_machine::auth::{AuthStore, Principal, Tokens};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -158,6 +158,8 @@ fn users_may_access_exactly_the_keys_of_their_roles() {
     compare_with_model();
 }
 
-support::seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, state_machine::auth::GrantBug, || {
-    std::panic::catch_unwind(compare_with_model).is_err()
-});
+support::seeded_bugs::test_detection!(
+    the_model_finds_each_seeded_bug,
+    state_machine::auth::GrantBug,
+    || { std::panic::catch_unwind(compare_with_model).is_err() }
+);

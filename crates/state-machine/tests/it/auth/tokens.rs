@@ -1,10 +1,10 @@
 //! Tokens of all types, with keys in all supported formats.
 
-use state_machine::auth::{AuthSnapshot, AuthStore, Error, Identity, Tokens};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use model::pb::etcdserverpb::AuthRoleAddRequest;
 use model::{LogIndex, Rejection, Request};
+use state_machine::auth::{AuthSnapshot, AuthStore, Error, Identity, Tokens};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! Random changes, and the invariants that hold after each of them.
 
 use bytes::Bytes;
-use state_machine::membership::{Change, Cluster, Member, RowFamily};
 use model::{ClusterId, MemberId};
 use proptest::prelude::*;
+use state_machine::membership::{Change, Cluster, Member, RowFamily};
 use std::collections::{BTreeMap, BTreeSet};
 
 fn url() -> impl Strategy<Value = String> {

@@ -2,9 +2,9 @@
 //! records the output again; review it before committing.
 
 use bytes::Bytes;
-use state_machine::membership::{Change, Cluster, InitialCluster, Member, Row, RowFamily};
 use model::MemberId;
 use model::pb::membershippb as pb;
+use state_machine::membership::{Change, Cluster, InitialCluster, Member, Row, RowFamily};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -159,8 +159,11 @@ fn new_member(host: &str, is_learner: bool) -> Member {
 
 #[test]
 fn scripts_produce_the_recorded_output() {
-    test_support::golden::check_scripts(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/membership/scripts"), |script| {
-        let mut harness = Harness::default();
-        test_support::golden::run_blocks(script, |line| harness.run(line))
-    });
+    test_support::golden::check_scripts(
+        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/membership/scripts"),
+        |script| {
+            let mut harness = Harness::default();
+            test_support::golden::run_blocks(script, |line| harness.run(line))
+        },
+    );
 }

@@ -1,8 +1,8 @@
 //! A model of floods. It knows who has sent each entry, and checks only what the other clients are promised.
 
-use support::fair_table::{FairQueue, FairnessBug, Sender, crowding};
 use std::net::IpAddr;
 use support::SplitMix64;
+use support::fair_table::{FairQueue, FairnessBug, Sender, crowding};
 
 const CAPACITY: usize = 16;
 const FLOODER: u64 = u64::MAX;

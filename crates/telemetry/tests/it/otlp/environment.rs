@@ -5,12 +5,12 @@ use http::Request;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use telemetry::otlp::messages::ExportTraceServiceRequest;
-use telemetry::otlp::text_attribute;
 use prost::Message;
 use rustls::pki_types::PrivateKeyDer;
 use std::convert::Infallible;
 use std::sync::Arc;
+use telemetry::otlp::messages::ExportTraceServiceRequest;
+use telemetry::otlp::text_attribute;
 use tokio::net::TcpListener;
 
 /// Catches: a collector that needs TLS and a token, and gets them from etcd, receives nothing.

@@ -2,16 +2,16 @@
 
 mod environment;
 
-use telemetry::traces::{Span, Tracer};
-use telemetry::otlp::messages::{ExportTracePartialSuccess, ExportTraceServiceResponse};
-use telemetry::otlp::{Environment, Exporter, Options, Signal};
 use prometheus::{Registry, TextEncoder};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use telemetry::collector::{Collector, Responder};
+use telemetry::otlp::messages::{ExportTracePartialSuccess, ExportTraceServiceResponse};
+use telemetry::otlp::{Environment, Exporter, Options, Signal};
+use telemetry::traces::{Span, Tracer};
 use tokio::sync::oneshot;
 use tonic::Status;
-use telemetry::collector::{Collector, Responder};
 
 /// An exporter that runs in the background.
 struct Running {

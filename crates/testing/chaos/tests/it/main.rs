@@ -55,11 +55,7 @@ fn random_faults_cause_no_violation() {
 fn distant_replicas_cause_no_violation() {
     let arguments =
         "--seeds=4 --replicas=3 --round-trip-millis=60 --steps=6 --faults=kill,isolate,move-leader";
-    let (has_passed, report) = finish(start(
-        &e2e::server_binary(),
-        &std::env::temp_dir(),
-        arguments,
-    ));
+    let (has_passed, report) = finish(start(&e2e::server_binary(), &std::env::temp_dir(), arguments));
     assert!(
         has_passed && report.contains("operations are linearizable"),
         "{report}"
@@ -201,10 +197,6 @@ fn server_that_forgets_its_data_is_worse_than_etcd() {
 #[test]
 fn heavy_requests_stay_within_a_memory_limit() {
     let arguments = "memory --seeds=1 --limit-mib=256 --store-mib=150 --seconds=25";
-    let (has_passed, report) = finish(start(
-        &e2e::server_binary(),
-        &std::env::temp_dir(),
-        arguments,
-    ));
+    let (has_passed, report) = finish(start(&e2e::server_binary(), &std::env::temp_dir(), arguments));
     assert!(has_passed && report.contains("served"), "{report}");
 }

@@ -8,8 +8,8 @@ mod settings;
 pub use applications::upgrade_applications;
 
 use crate::compatibility::Build;
-use anyhow::{Result, ensure};
 use crate::differential::{ApiVersion, Setup, Verdict};
+use anyhow::{Result, ensure};
 use std::sync::Mutex;
 
 /// Number of inputs that run at the same time.

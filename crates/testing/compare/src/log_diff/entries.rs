@@ -1,10 +1,8 @@
 //! Random log entries. All of them are valid: an etcd stops at an entry that it cannot apply.
 
-use crate::log_diff::Replica;
-use state_machine::validate;
-use bytes::Bytes;
 use crate::differential::{ApiVersion, Step, generate};
-use state_machine::membership::{Change, ChangeKind, Member};
+use crate::log_diff::Replica;
+use bytes::Bytes;
 use model::pb::authpb::Permission;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::pb::membershippb::{
@@ -13,6 +11,8 @@ use model::pb::membershippb::{
 use model::pb::{authpb, etcdserverpb as pb};
 use model::{Command, MemberId, Request};
 use prost::Message;
+use state_machine::membership::{Change, ChangeKind, Member};
+use state_machine::validate;
 use support::SplitMix64;
 
 /// Steps of one generated history.

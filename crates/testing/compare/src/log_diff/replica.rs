@@ -1,13 +1,13 @@
 //! Our state machine, fed from an etcd's log.
 
 use crate::log_diff::etcd_log;
-use state_machine::{Client, StateMachine};
-use state_machine::auth::Tokens;
 use bytes::Bytes;
-use state_machine::membership::{Change, ChangeKind};
 use model::{ClusterId, LogIndex, MemberId, Request, Revision, Term};
 use mvcc::{HashKv, Progress};
 use raft_engine::{ConfChange, Configuration};
+use state_machine::auth::Tokens;
+use state_machine::membership::{Change, ChangeKind};
+use state_machine::{Client, StateMachine};
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;

@@ -1,13 +1,13 @@
 //! One comparison: an etcd and our state machine apply the same log.
 
+use crate::differential::{ApiVersion, generate, read_script, record};
 use crate::log_diff::entries::Draft;
 use crate::log_diff::{Generator, LogWriter, Replica, buckets, etcd_log};
 use anyhow::Context;
-use snapshot::BboltReader;
-use crate::differential::{ApiVersion, generate, read_script, record};
 use model::Revision;
 use model::pb::etcdserverpb as pb;
 use prost::Message;
+use snapshot::BboltReader;
 use std::path::{Path, PathBuf};
 
 /// Flags that keep the whole log, and let the etcd accept and finish everything at once.

@@ -1,5 +1,5 @@
 //! Tests of the public interface.
 
+mod compatibility;
 mod differential;
 mod start_diff;
-mod compatibility;

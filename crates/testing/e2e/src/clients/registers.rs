@@ -3,11 +3,11 @@
 
 use crate::cluster::connect;
 use etcd_client::{Client, Compare, CompareOp, Txn, TxnOp, TxnOpResponse};
-use test_support::linearizability::{Call, Operation, Response, Verdict};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use support::SplitMix64;
+use test_support::linearizability::{Call, Operation, Response, Verdict};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
@@ -90,7 +90,10 @@ impl RegisterWorkload {
     /// Stops the clients. Returns the number of operations, and the verdict on their history.
     pub async fn finish(self) -> (usize, Verdict) {
         let history = self.history().await;
-        (history.len(), test_support::linearizability::check(&history, STEPS))
+        (
+            history.len(),
+            test_support::linearizability::check(&history, STEPS),
+        )
     }
 
     /// Stops the clients and checks their history. Fails if it is not linearizable, or if too much of it is unchecked.

@@ -57,8 +57,7 @@ async fn member_without_quorum_is_alive_but_unhealthy() {
 async fn metrics_port_responds_before_the_first_quorum() {
     let reserved = e2e::reserve_port();
     let port = reserved.port();
-    let setup =
-        e2e::Setup::default().own_flag(0, &format!("--listen-metrics-urls=http://127.0.0.1:{port}"));
+    let setup = e2e::Setup::default().own_flag(0, &format!("--listen-metrics-urls=http://127.0.0.1:{port}"));
     let mut cluster = setup.prepare(3);
     cluster.members[0].start();
     e2e::eventually(std::time::Duration::from_secs(20), || async {

@@ -3,9 +3,7 @@
 use crate::mixed_cluster::{move_leader, set_program};
 use crate::network::{Disk, fill};
 use crate::revert::revert;
-use e2e::{
-    Network, RegisterWorkload, ResumingWatch, Setup, SteadyClient, etcd_binary, eventually, inside,
-};
+use e2e::{Network, RegisterWorkload, ResumingWatch, Setup, SteadyClient, etcd_binary, eventually, inside};
 use prerequisites::needs;
 use std::time::Duration;
 

@@ -143,8 +143,7 @@ async fn a_full_store_is_compacted_for_kubernetes() {
         Ok(put().await?)
     })
     .await;
-    let compacts =
-        |member: &e2e::Member| member.log().contains("compacting the history for the Kubernetes");
+    let compacts = |member: &e2e::Member| member.log().contains("compacting the history for the Kubernetes");
     assert!(cluster.members.iter().any(compacts));
 }
 

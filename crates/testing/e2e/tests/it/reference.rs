@@ -1,9 +1,9 @@
 //! Generates the command references in docs/ from the `--help` output of the built programs.
 
 use e2e::binary;
-use test_support::golden::markdown::{code, description_and_default, prose, table};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
+use test_support::golden::markdown::{code, description_and_default, prose, table};
 
 const NOTE: &str = "\
 <!-- Generated from the help texts. To update:

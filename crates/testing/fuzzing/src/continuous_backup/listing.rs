@@ -1,9 +1,7 @@
 //! The names in a destination: segments, base snapshots and marks, and all decisions that follow from names alone.
 
 use crate::wire::Input;
-use backup::{
-    Catalog, Extent, Object, SegmentName, SnapshotEvidence, SnapshotName, Target, Timeline, Usage,
-};
+use backup::{Catalog, Extent, Object, SegmentName, SnapshotEvidence, SnapshotName, Target, Timeline, Usage};
 use std::time::Duration;
 
 /// The cluster of the first timelines.
@@ -117,8 +115,8 @@ fn decide(catalog: &Catalog, usage: &Usage) {
             continue;
         };
         for range in catalog.timelines[&timeline].restorable_ranges() {
-            let _ =
-                backup::restore::shortfall(catalog, usage, timeline, &request, range.end()).map(|it| it.to_string());
+            let _ = backup::restore::shortfall(catalog, usage, timeline, &request, range.end())
+                .map(|it| it.to_string());
         }
     }
     if let Some(expiry) = backup::expired_objects(catalog, u64::MAX, Duration::ZERO, second, |_, _| {

@@ -63,7 +63,9 @@ impl backup::Member for Member {
 /// Returns the checksum of the member's log at an index, so that it takes a timeline for its own.
 pub(crate) fn checksum(index: u64) -> u32 {
     let indexes = 1..=index.min(ENTRIES + OBJECTS_MAX as u64);
-    indexes.fold(0, |sum, index| state_machine::lineage::checksum(sum, index, 1, Some(COMMAND)))
+    indexes.fold(0, |sum, index| {
+        state_machine::lineage::checksum(sum, index, 1, Some(COMMAND))
+    })
 }
 
 /// Reads objects: a byte for the seconds before it appears, its path, and its length-prefixed content. Returns whether the

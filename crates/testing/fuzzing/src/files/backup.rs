@@ -1,7 +1,7 @@
 //! Database files: snapshots of etcd, or files that claim to be such.
 
-use snapshot::BboltReader;
 use model::Revision;
+use snapshot::BboltReader;
 use std::sync::Arc;
 use storage::Batch;
 use storage::memory::MemoryBackend;

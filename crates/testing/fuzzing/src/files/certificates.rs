@@ -1,11 +1,11 @@
 //! Certificates of peers, and files with certificates, keys and revocation lists.
 
+use net::tls::{KeyPairPaths, Options, Server};
 use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 use tempfile::TempDir;
-use net::tls::{KeyPairPaths, Options, Server};
 
 struct Fixture {
     valid: KeyPairPaths,

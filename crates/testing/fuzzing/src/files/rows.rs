@@ -3,8 +3,8 @@
 use crate::wire::Input;
 use bytes::Bytes;
 use lease::Lessor;
-use state_machine::membership::{Cluster, RowFamily};
 use model::ClusterId;
+use state_machine::membership::{Cluster, RowFamily};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 

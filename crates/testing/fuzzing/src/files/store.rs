@@ -1,11 +1,11 @@
 //! A store with untrusted rows: every read returns the data or reports corruption.
 
 use crate::wire::Input;
-use state_machine::{Options, StateMachine};
 use bytes::Bytes;
 use model::pb::etcdserverpb::RangeRequest;
 use model::{ClusterId, KeyRange, Revision};
 use mvcc::{ChangesLimit, Read};
+use state_machine::{Options, StateMachine};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::memory::MemoryBackend;
@@ -65,7 +65,9 @@ pub(crate) fn options() -> Options {
             ..mvcc::Options::default()
         },
         lease: lease::Options::default(),
-        tokens: Arc::new(state_machine::auth::Tokens::open("simple", Duration::ZERO).expect("simple tokens need no file")),
+        tokens: Arc::new(
+            state_machine::auth::Tokens::open("simple", Duration::ZERO).expect("simple tokens need no file"),
+        ),
         learners_max: 1,
     }
 }

@@ -2,9 +2,9 @@
 //! store must open again with the same hash.
 
 use crate::wire::Input;
-use state_machine::StateMachine;
 use bytes::Bytes;
 use model::{Command, LogIndex, MemberId, Revision, Term};
+use state_machine::StateMachine;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::memory::MemoryBackend;

@@ -1,9 +1,9 @@
 //! Responses of a name server to SRV queries.
 
-use rpc_client::discovery::Resolver;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use rpc_client::discovery::Resolver;
 use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 use tokio::net::UdpSocket;

@@ -57,7 +57,8 @@ fn change(kind: u8, body: Bytes) -> bool {
             raft_engine::ChangeKind::Remove => state_machine::membership::ChangeKind::Remove,
             raft_engine::ChangeKind::Update => state_machine::membership::ChangeKind::Update,
         };
-        let _ = state_machine::membership::Change::decode(kind, model::MemberId(step.member), &change.context);
+        let _ =
+            state_machine::membership::Change::decode(kind, model::MemberId(step.member), &change.context);
     }
     true
 }

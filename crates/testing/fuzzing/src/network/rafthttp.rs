@@ -1,13 +1,13 @@
 //! Data from members that run etcd: both streams, snapshots, and translated messages.
 
 use bytes::{Bytes, BytesMut};
-use state_machine::membership::Version;
-use raft_engine::PeerMessage;
 use peer::rafthttp::message::Message;
 use peer::rafthttp::read_context::ReadContexts;
 use peer::rafthttp::snapshot_body::{decode_message, metadata, without_data};
 use peer::rafthttp::stream::{Decoder, Encoder, Frame, StreamKind};
 use peer::rafthttp::translate::{from_etcd, to_etcd};
+use raft_engine::PeerMessage;
+use state_machine::membership::Version;
 
 const FROM: u64 = 2;
 const TO: u64 = 1;

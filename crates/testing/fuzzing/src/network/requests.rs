@@ -1,9 +1,9 @@
 //! Encoded requests with the validation that precedes a proposal, and log entries.
 
-use state_machine::validate;
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use prost::Message;
+use state_machine::validate;
 use std::fmt::Debug;
 
 /// Decodes and validates a message. The first byte selects its type.
@@ -26,12 +26,16 @@ pub(crate) fn run(data: &[u8]) -> bool {
         6 => check::<pb::AuthRoleGrantPermissionRequest>(body, |_| true),
         7 => check::<pb::AuthUserAddRequest>(body, |_| true),
         8 => check::<pb::MemberAddRequest>(body, |request| {
-            state_machine::membership::Member::new("", &request.peer_urls, "", Some(1), request.is_learner).is_ok()
+            state_machine::membership::Member::new("", &request.peer_urls, "", Some(1), request.is_learner)
+                .is_ok()
         }),
         9 => check::<pb::AlarmRequest>(body, |_| true),
         10 => check::<pb::CompactionRequest>(body, |_| true),
         11 => check::<pb::DowngradeRequest>(body, |request| {
-            request.version.parse::<state_machine::membership::Version>().is_ok()
+            request
+                .version
+                .parse::<state_machine::membership::Version>()
+                .is_ok()
         }),
         _ => entry(body),
     }

@@ -2,8 +2,8 @@
 
 use super::requests::history;
 use crate::wire::{put_piece, with};
-use state_machine::StateMachine;
 use model::{Command, LogIndex, Term};
+use state_machine::StateMachine;
 use std::ops::Bound;
 use std::sync::Arc;
 use storage::memory::MemoryBackend;
@@ -17,7 +17,8 @@ fn machine() -> (Arc<MemoryBackend>, StateMachine) {
     let backend = Arc::new(MemoryBackend::new());
     let mut machine =
         StateMachine::open(backend.clone(), crate::files::store::options()).expect("an empty store opens");
-    let initial = state_machine::membership::InitialCluster::parse("one=http://10.0.0.1:2380").expect("a sound list");
+    let initial =
+        state_machine::membership::InitialCluster::parse("one=http://10.0.0.1:2380").expect("a sound list");
     let cluster = state_machine::membership::Cluster::bootstrap(&initial, "token").expect("a sound list");
     let mut index = 0;
     for member in cluster.members() {

@@ -182,7 +182,8 @@ pub(super) fn apply() -> Seeds {
         }
         out
     };
-    let member = state_machine::membership::Member::new("two", &["http://10.0.0.2:2380".into()], "", Some(1), true);
+    let member =
+        state_machine::membership::Member::new("two", &["http://10.0.0.2:2380".into()], "", Some(1), true);
     let add = state_machine::membership::Change::Add(member.expect("a sound URL"));
     let mut members = vec![10, 1];
     put_piece(&mut members, &add.encode());

@@ -1,9 +1,9 @@
 //! Tokens from clients, and key files for signing tokens.
 
-use state_machine::auth::{AuthSnapshot, Tokens};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use ring::hmac;
+use state_machine::auth::{AuthSnapshot, Tokens};
 use std::sync::LazyLock;
 use std::time::Duration;
 

@@ -7,9 +7,9 @@ use crate::world::time::Nanos;
 use crate::world::transport::{Endpoint, Message};
 use node::Error;
 use parking_lot::Mutex;
-use support::seeded_bugs::SeededBug;
 use std::sync::Arc;
 use std::time::Duration;
+use support::seeded_bugs::SeededBug;
 use tokio::sync::oneshot;
 
 /// One client.

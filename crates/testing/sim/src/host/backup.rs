@@ -3,12 +3,12 @@
 use super::volume::Volume;
 use crate::oracle::text;
 use crate::world::time::SkewedClock;
-use backup::{Archive, Key, Location, MemoryDestination, Reader, Target, Uploader};
 use backup::source::{DestinationMarks, NodeSource};
-use state_machine::membership::Member;
+use backup::{Archive, Key, Location, MemoryDestination, Reader, Target, Uploader};
 use node::{Environment, Handle};
 use startup::Restored;
 use startup::data_dir::{NewMember, Staging, StoreOpener};
+use state_machine::membership::Member;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -104,7 +104,8 @@ impl Backup {
                 progress: startup::data_dir::log_progress,
                 report: &|_| {},
             };
-            backup::restore::restore(&context, &backup::restore::Request::new(Target::Latest)).map(|replay| replay.view())
+            backup::restore::restore(&context, &backup::restore::Request::new(Target::Latest))
+                .map(|replay| replay.view())
         })
     }
 }

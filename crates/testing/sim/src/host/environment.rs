@@ -5,7 +5,6 @@ use super::volume::SEGMENT_BYTES;
 use crate::host::crashes::Crashes;
 use crate::world::time::SkewedClock;
 use async_trait::async_trait;
-use state_machine::membership::{Cluster, InitialCluster, Member};
 use model::{ClusterId, MemberId};
 use node::Environment as _;
 use parking_lot::Mutex;
@@ -15,6 +14,7 @@ use startup::{
     Addition, Answer, Caller, Environment, Fetched, Initial, Network, NewReplica, Profile, Restored,
     StartupState, repair,
 };
+use state_machine::membership::{Cluster, InitialCluster, Member};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::oneshot::{self, Sender};

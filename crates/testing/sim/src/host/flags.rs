@@ -1,8 +1,8 @@
 //! The flags of a member.
 
 use super::backup::Backup;
-use state_machine::membership::{Cluster, InitialCluster};
 use startup::data_dir::NewMember;
+use state_machine::membership::{Cluster, InitialCluster};
 
 /// The settings of a member that an operator writes.
 #[derive(Clone, Debug, Default)]

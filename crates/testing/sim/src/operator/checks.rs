@@ -410,7 +410,8 @@ impl Operator<'_> {
             if !has_served(first) || !has_served(second) || mine.is_subset(theirs) || theirs.is_subset(mine) {
                 continue;
             }
-            let is_peer = |it: &state_machine::membership::Member| Some(it.id) != first.node().map(Handle::member_id);
+            let is_peer =
+                |it: &state_machine::membership::Member| Some(it.id) != first.node().map(Handle::member_id);
             let has_address = self.listed(one, other).filter(is_peer).is_some();
             let are_siblings =
                 first.volume.forced_from.is_some() && first.volume.forced_from == second.volume.forced_from;

@@ -4,9 +4,9 @@ use super::steps::Operator;
 use crate::host::VOTERS;
 use crate::oracle::Check;
 use crate::world::time::SECOND;
-use state_machine::membership::next_revision::{MARGIN, lowest_at};
 use mvcc::Read;
 use node::Environment;
+use state_machine::membership::next_revision::{MARGIN, lowest_at};
 use std::sync::atomic::Ordering;
 
 impl Operator<'_> {

@@ -5,9 +5,9 @@
 
 use crate::world::rng::Rng;
 use parking_lot::Mutex;
-use support::seeded_bugs::SeededBug;
 use std::io;
 use std::sync::Arc;
+use support::seeded_bugs::SeededBug;
 use wal::{CrashPolicy, Dir, File, MemoryDir};
 
 /// Bytes at the end of a log in which no bit flips.

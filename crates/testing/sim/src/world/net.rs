@@ -5,8 +5,8 @@ use crate::world::rng::Rng;
 use crate::world::time::{MICRO, MILLI, Nanos, SECOND};
 use crate::world::transport::{Endpoint, Envelope, Message};
 use raft_engine::PeerMessage;
-use support::seeded_bugs::SeededBug;
 use std::collections::{BTreeMap, BTreeSet};
+use support::seeded_bugs::SeededBug;
 
 /// State of the network.
 #[derive(Default)]

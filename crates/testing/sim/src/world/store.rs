@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use support::seeded_bugs::SeededBug;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs;
 use std::hash::Hasher;
@@ -13,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use storage::memory::MemoryBackend;
 use storage::{Backend, Batch, ColumnFamily, Extent, KeyFilter, Op, Result, Sizes, Snapshot};
 use support::mix;
+use support::seeded_bugs::SeededBug;
 
 /// Number of batches after a flush that can each be the last before a crash. All later batches are lost together.
 const CRASH_POINTS: usize = 64;

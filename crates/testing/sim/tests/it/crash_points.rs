@@ -1,8 +1,8 @@
 //! Crash points of runs with some thousands of operations. `QUORATE_SEEDS=A..B` tests more seeds.
 
+use sim::{FaultKinds, Plot, SECOND, Scenario, SimConfig, Totals, crash_points};
 #[cfg(feature = "bugs")]
 use support::seeded_bugs::SeededBug;
-use sim::{FaultKinds, Plot, SECOND, Scenario, SimConfig, Totals, crash_points};
 
 /// Returns a configuration that exercises everything stored on disk: puts, deletes, transactions, compactions, leases,
 /// locks, membership changes, small segments, flushes and snapshots.

@@ -54,7 +54,9 @@ fn no_crate_has_a_forbidden_dependency() {
     let mut wrong = Vec::new();
     for (crates, forbidden, reason) in FORBIDDEN {
         for name in crates.split(' ') {
-            let found = forbidden.split(' ').filter(|used| dependencies[name].contains(*used));
+            let found = forbidden
+                .split(' ')
+                .filter(|used| dependencies[name].contains(*used));
             wrong.extend(found.map(|used| format!("{name} must not depend on {used}: {reason}")));
         }
     }
@@ -80,7 +82,11 @@ fn the_crates_have_the_layers_of_the_architecture_page() {
     let files = crate::files();
     let folders: BTreeSet<&str> = files
         .iter()
-        .filter_map(|file| file.to_str()?.strip_prefix("crates/")?.strip_suffix("/Cargo.toml"))
+        .filter_map(|file| {
+            file.to_str()?
+                .strip_prefix("crates/")?
+                .strip_suffix("/Cargo.toml")
+        })
         .filter(|folder| !folder.starts_with("testing/"))
         .collect();
     assert_eq!(folders, layers.keys().map(String::as_str).collect());
@@ -88,7 +94,9 @@ fn the_crates_have_the_layers_of_the_architecture_page() {
     let dependencies = dependencies();
     let mut wrong = Vec::new();
     for (name, layer) in &layers {
-        let own = dependencies[name].iter().filter(|used| dependencies.contains_key(*used));
+        let own = dependencies[name]
+            .iter()
+            .filter(|used| dependencies.contains_key(*used));
         let above = own.filter(|used| layers.get(*used).is_none_or(|other| other < layer));
         wrong.extend(above.map(|used| format!("{name} depends on {used}, which is not below it")));
     }
@@ -102,7 +110,15 @@ fn the_minimal_server_compiles_no_tools() {
     let tree = cargo(tree);
     let crates: BTreeSet<&str> = tree.lines().filter_map(|line| line.split(' ').next()).collect();
     assert!(crates.contains("gateway"), "{tree}");
-    for name in ["ctl", "utl", "quorate-client", "dev-cluster", "ratatui", "rustyline", "proxy"] {
+    for name in [
+        "ctl",
+        "utl",
+        "quorate-client",
+        "dev-cluster",
+        "ratatui",
+        "rustyline",
+        "proxy",
+    ] {
         assert!(!crates.contains(name), "the minimal server compiles {name}");
     }
 }

@@ -11,7 +11,10 @@ fn every_crate_and_script_is_listed() {
         let (index, entry) = match file.to_str().unwrap().split_once('/') {
             Some(("crates", rest)) => (&crates, rest.strip_suffix("/Cargo.toml")),
             // A package of Python modules has one entry.
-            Some(("scripts", rest)) if rest != "README.md" => (&scripts, Some(rest.match_indices('/').nth(1).map_or(rest, |(at, _)| &rest[..at]))),
+            Some(("scripts", rest)) if rest != "README.md" => (
+                &scripts,
+                Some(rest.match_indices('/').nth(1).map_or(rest, |(at, _)| &rest[..at])),
+            ),
             _ => return false,
         };
         entry.is_some_and(|entry| !index.contains(&format!("]({entry})")))

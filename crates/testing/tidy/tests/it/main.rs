@@ -3,9 +3,9 @@
 mod alerts;
 mod client;
 mod dependencies;
-mod gateway_layers;
 mod engines;
 mod files;
+mod gateway_layers;
 mod indexes;
 mod links;
 mod linters;

@@ -32,8 +32,14 @@ fn functions_are_short() {
 #[test]
 fn seeded_bugs_stand_in_attributes() {
     let is_wrong = |(file, text): &(String, String)| {
-        let may_ask = ["crates/testing/", "crates/seeded-bugs-macro/", "crates/support/src/seeded_bugs/"];
-        !may_ask.iter().any(|path| file.starts_with(path)) && !file.contains("/src/sim/") && text.contains(".is_on()")
+        let may_ask = [
+            "crates/testing/",
+            "crates/seeded-bugs-macro/",
+            "crates/support/src/seeded_bugs/",
+        ];
+        !may_ask.iter().any(|path| file.starts_with(path))
+            && !file.contains("/src/sim/")
+            && text.contains(".is_on()")
     };
     let wrong: Vec<String> = sources()
         .into_iter()

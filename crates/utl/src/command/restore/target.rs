@@ -9,7 +9,6 @@ use crate::Result;
 use crate::directory::lock;
 use ctl::Failure;
 use rustix::fs::FlockOperation;
-use support::seeded_bugs::seeded_bug;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
@@ -17,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use support::fs::{sync_dir, sync_parent};
 use support::member_dir::{self, SNAP, STORE, UNFINISHED_STORE, WAL};
+use support::seeded_bugs::seeded_bug;
 
 const UNFINISHED_LOG_SUFFIX: &str = ".restore-unfinished";
 /// A killed process can hold its lock for a moment longer.

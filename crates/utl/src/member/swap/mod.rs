@@ -13,13 +13,13 @@
 #[cfg(test)]
 mod tests;
 
-use support::seeded_bugs::seeded_bug;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use support::fs::{sync_dir, sync_parent};
 use support::member_dir;
+use support::seeded_bugs::seeded_bug;
 
 const ASIDE_PREFIX: &str = "set-aside-";
 /// Takes the place of `set-aside-N` for data that is not kept.

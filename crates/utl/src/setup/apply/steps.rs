@@ -12,10 +12,10 @@ use crate::setup::folder::{MEMBERS, RECORDS};
 use crate::setup::founding::{PERMIT, Permit};
 use crate::setup::settings::{self, CONFIG};
 use crate::setup::{installer, prepare, replacement};
-use rpc_client::Client;
-use rpc_client::pb::etcdserverpb::{MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest};
 use ctl::Failure;
 use model::Rejection;
+use rpc_client::Client;
+use rpc_client::pb::etcdserverpb::{MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest};
 use std::time::Duration;
 use tokio::time::Instant;
 

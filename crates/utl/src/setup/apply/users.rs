@@ -5,6 +5,7 @@
 
 use super::state::{Access, User};
 use crate::setup::names::{self, ROOT};
+use model::Rejection;
 use rpc_client::Client;
 use rpc_client::pb::authpb::{Permission, UserAddOptions};
 use rpc_client::pb::etcdserverpb::{
@@ -12,7 +13,6 @@ use rpc_client::pb::etcdserverpb::{
     AuthRoleGrantPermissionRequest, AuthRoleListRequest, AuthRoleRevokePermissionRequest, AuthStatusRequest,
     AuthUserAddRequest, AuthUserDeleteRequest, AuthUserGetRequest, AuthUserGrantRoleRequest,
 };
-use model::Rejection;
 use std::collections::{BTreeMap, BTreeSet};
 
 const ROLE_PREFIX: &str = "setup/";

@@ -2,11 +2,11 @@
 
 use crate::exit::{Failure, Result};
 use bytes::Bytes;
-use rpc_client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use rpc_client::pb::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest, request_op::Request};
 use futures::future::{FutureExt, LocalBoxFuture};
 use model::{Code, Rejection, sentences};
 use quorate_client::{Client, Error, Registration, RegistrationState, Updates};
+use rpc_client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use rpc_client::pb::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest, request_op::Request};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -79,7 +79,9 @@ impl Listing {
             let (name, limit) = (self.name(), self.timeout);
             let add = async move {
                 let registration = timeout(limit, client.register(key, value)).await;
-                let registration = registration.or(Err(rpc_client::Error::Timeout))?.map_err(failure)?;
+                let registration = registration
+                    .or(Err(rpc_client::Error::Timeout))?
+                    .map_err(failure)?;
                 tokio::spawn(report(name, registration.updates()));
                 Ok(State::Listed(registration))
             };

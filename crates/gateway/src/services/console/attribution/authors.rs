@@ -3,13 +3,13 @@
 use crate::services::console::call::Call;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
-use state_machine::changes::Operation;
-use node::attribution::pb;
 use model::KeyRange;
 use model::pb::etcdserverpb::RangeRequest;
 use monitor::time_ms;
 use mvcc::{Kv, Read, View};
 use node::Caller;
+use node::attribution::pb;
+use state_machine::changes::Operation;
 use tonic::Status;
 
 const CHANGES_MAX: usize = 1000;

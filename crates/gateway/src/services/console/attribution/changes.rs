@@ -4,10 +4,10 @@ use super::local::{self, Local};
 use crate::services::console::call::Call;
 use crate::shared::Shared;
 use crate::status::{rejected, status};
-use node::attribution::pb;
+use import::prefix::{PreviewLimits, RollbackError, WORKING_BYTES};
 use model::KeyRange;
 use node::Caller;
-use import::prefix::{PreviewLimits, RollbackError, WORKING_BYTES};
+use node::attribution::pb;
 use std::sync::Arc;
 use tonic::{Code, Status};
 

@@ -5,8 +5,8 @@ use super::local::{self, Local};
 use crate::services::console::call::Call;
 use crate::shared::Shared;
 use crate::status::rejected;
-use node::attribution::pb;
 use import::key_file::{ParserLimits, PreviewError, Upload};
+use node::attribution::pb;
 use std::sync::Arc;
 use tonic::{Code, Status};
 

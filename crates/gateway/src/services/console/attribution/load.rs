@@ -4,8 +4,8 @@ use super::observations;
 use crate::shared::Shared;
 use crate::status::status;
 use admission::memory::ConnectionMemory;
-use node::attribution::{fold_prefixes, pb, sum_rows, top_rows};
 use model::KeyRange;
+use node::attribution::{fold_prefixes, pb, sum_rows, top_rows};
 use std::sync::Arc;
 use tonic::{Request, Status};
 

@@ -6,14 +6,14 @@ use crate::shared::Shared;
 use crate::shared::query_thread::lower_priority;
 use crate::status::status;
 use admission::memory::Charge;
-use node::attribution::pb;
+use import::prefix::{
+    CallError, Cluster, EventVisitor, History, PREVIEW_BYTES_MAX, Revisions, WORKING_BYTES,
+};
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest};
 use model::{KeyRange, LeaseId, Rejection, Revision, RevisionKey};
 use mvcc::{KeyChange, Kv, Read};
 use node::Caller;
-use import::prefix::{
-    CallError, Cluster, EventVisitor, History, PREVIEW_BYTES_MAX, Revisions, WORKING_BYTES,
-};
+use node::attribution::pb;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,12 +3,12 @@
 use super::observations;
 use crate::services::console::call::Call;
 use crate::shared::Shared;
-use node::attribution::pb::leased_key::Origin;
-use node::attribution::{lock_name, pb};
 use bytes::Bytes;
 use console::pb::{LockClaim, LockQueue, LocksRequest, LocksResponse};
 use console::{Leases, Query, QueryError};
 use model::LeaseId;
+use node::attribution::pb::leased_key::Origin;
+use node::attribution::{lock_name, pb};
 use prost::Message;
 use std::collections::BTreeMap;
 use tonic::Status;

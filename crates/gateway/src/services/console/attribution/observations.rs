@@ -1,11 +1,11 @@
 //! Collects what the members have seen of their clients. They exchange this only to answer a query.
 
 use crate::shared::Shared;
-use node::attribution::pb::key_watcher::State;
-use node::attribution::{LeaseClient, pb};
 use futures::future::join_all;
 use model::{EventKind, LeaseId, LogIndex, Revision};
 use monitor::time_ms;
+use node::attribution::pb::key_watcher::State;
+use node::attribution::{LeaseClient, pb};
 use std::time::Duration;
 
 /// Time after which a member counts as missing.

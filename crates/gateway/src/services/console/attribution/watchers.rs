@@ -5,10 +5,10 @@ use crate::services::console::call::Call;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
 use crate::status::status;
-use node::attribution::pb;
 use model::KeyRange;
 use model::pb::etcdserverpb::RangeRequest;
 use mvcc::Kv;
+use node::attribution::pb;
 use tonic::Status;
 
 pub(super) async fn watchers(

@@ -2,8 +2,8 @@
 
 use super::ChartBug;
 use super::release::Release;
-use support::seeded_bugs::seeded_bug;
 use std::net::IpAddr;
+use support::seeded_bugs::seeded_bug;
 
 /// A state that a pod reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -3,8 +3,8 @@
 use super::ChartBug;
 use super::release::{Member, Release};
 use super::reply::{Lookup, VolumeProbe};
-use support::seeded_bugs::seeded_bug;
 use std::time::Duration;
+use support::seeded_bugs::seeded_bug;
 
 /// Time for which CoreDNS, as kubeadm configures it, can deny the name of a new pod.
 const DNS_CACHE_TIME: Duration = Duration::from_secs(30);

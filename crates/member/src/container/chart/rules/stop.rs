@@ -9,8 +9,8 @@
 use super::ChartBug;
 use super::release::{Member, Release};
 use super::reply::{Answer, State};
-use support::seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
+use support::seeded_bugs::seeded_bug;
 
 /// What a member's metrics say about it. Every release has these metrics.
 #[derive(Clone, Debug)]

@@ -36,7 +36,8 @@ impl Container {
         // Links instead of new programs: a file that another thread's child still has open for writing cannot be run.
         let mountpoint = if has_old_volume { "/bin/true" } else { "/bin/false" };
         std::os::unix::fs::symlink(mountpoint, root.join("bin/mountpoint")).unwrap();
-        let stub = crate::compatibility::repository().join("crates/testing/compare/tests/compatibility/print-call");
+        let stub =
+            crate::compatibility::repository().join("crates/testing/compare/tests/compatibility/print-call");
         for name in ["quorate", "etcd", "quoratectl"] {
             std::os::unix::fs::symlink(&stub, root.join("bin").join(name)).unwrap();
         }
@@ -52,7 +53,13 @@ impl Container {
             .current_dir(root.join("etcd"))
             .env_clear()
             .env("PATH", format!("{}/bin:/usr/bin:/bin", root.display()))
-            .env("SERVER", crate::compatibility::Build::current().server.canonicalize().unwrap())
+            .env(
+                "SERVER",
+                crate::compatibility::Build::current()
+                    .server
+                    .canonicalize()
+                    .unwrap(),
+            )
             .envs(variables.iter().copied())
             .output()
             .unwrap();

@@ -262,10 +262,7 @@ async fn the_leader_hands_over_and_is_removed() {
 async fn a_new_member_starts_with_the_flags_that_the_page_shows() {
     let browser = Browser::start().expect("Chromium is installed");
     let mut cluster = Setup::default().flag("--max-learners=2").start(1).await;
-    let (unused, new) = (
-        e2e::reserve_port(),
-        cluster.prepare_member(|_| String::new()),
-    );
+    let (unused, new) = (e2e::reserve_port(), cluster.prepare_member(|_| String::new()));
     let learner = Some(etcd_client::MemberAddOptions::new().with_is_learner());
     let mut client = cluster.client_of(0).await;
     client

@@ -1,8 +1,8 @@
 //! Cancels each recipe at each of its await points.
 
 use crate::rust_client::world::{FOREVER, Store, soon, stored, until};
-use rpc_client::{Election, Mutex, Session};
 use quorate_client::Client;
+use rpc_client::{Election, Mutex, Session};
 use std::collections::BTreeMap;
 use std::task::Poll;
 use std::time::Duration;

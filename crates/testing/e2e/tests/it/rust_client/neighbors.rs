@@ -2,10 +2,10 @@
 
 use crate::rust_client::relay::Relay;
 use crate::rust_client::world::{Store, soon, until};
-use rpc_client::pb::etcdserverpb::WatchCreateRequest;
 use etcd_client::WatchOptions;
 use futures::FutureExt;
 use quorate_client::Client;
+use rpc_client::pb::etcdserverpb::WatchCreateRequest;
 use std::time::Duration;
 
 on_each_store!(the_probe_of_a_silent_stream_costs_other_watches_no_event);

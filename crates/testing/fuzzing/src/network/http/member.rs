@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use model::{ClusterId, MemberId};
+use peer::rafthttp::{Databases, Export, MixedOptions, Peers};
 use peer::{Identity, Inbox, IncomingConnection, LocalMember, Options, Plain};
 use raft_engine::{PeerMessage, StepError};
-use peer::rafthttp::{Databases, Export, MixedOptions, Peers};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};

@@ -2,14 +2,14 @@
 
 use crate::host::volume::Volume;
 use crate::host::writes::{Writes, number};
-use snapshot::BboltReader;
 use bytes::Bytes;
-use state_machine::membership::{Cluster, Member};
 use model::pb::mvccpb::KeyValue;
 use model::{Command, LogIndex, Request, Term};
 use prost::Message;
 use raft_engine::Configuration;
 use raft_engine::consensus::HardState;
+use snapshot::BboltReader;
+use state_machine::membership::{Cluster, Member};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs;
@@ -220,7 +220,8 @@ impl Etcd {
         };
         let configuration = configuration.encode();
         let members: Vec<_> = cluster.members().map(Member::to_pb).collect();
-        let v2_store = state_machine::membership::v2_store(&members, &Vec::from_iter(cluster.removed()), "", 0);
+        let v2_store =
+            state_machine::membership::v2_store(&members, &Vec::from_iter(cluster.removed()), "", 0);
         let (name, contents) = snapshot::snap_file(&source(state, &configuration), v2_store);
         fs::write(self.snap.join(name), contents)?;
         let snapshot = Snapshot {

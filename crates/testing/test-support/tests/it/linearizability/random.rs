@@ -2,8 +2,8 @@
 //! exhaustive search.
 
 use crate::linearizability::is_good;
-use test_support::linearizability::{Call, Operation, Response};
 use support::SplitMix64;
+use test_support::linearizability::{Call, Operation, Response};
 
 fn call(random: &mut SplitMix64, values: u64) -> Call {
     match random.below(4) {
