@@ -124,7 +124,7 @@ fn render(page: &str, text: &str, names: &[String]) -> String {
             Event::Start(Tag::Table(alignments)) => alignments.fill(Alignment::None),
             Event::Start(Tag::Link { dest_url, .. }) => {
                 let file = dest_url.split('#').next().unwrap_or_default();
-                let target = match (page.split_once('/'), file.strip_prefix("../frontend/")) {
+                let target = match (page.split_once('/'), file.strip_prefix("../")) {
                     (None, _) => file.to_owned(),
                     (Some(_), Some(outside)) => outside.to_owned(),
                     (Some((directory, _)), None) => format!("{directory}/{file}"),

@@ -21,7 +21,7 @@ pub type Surface = BTreeSet<String>;
 
 /// Returns the surface of a build, whose sources are in `source`.
 pub async fn record(build: &Build, source: &Path) -> Result<Surface> {
-    let flags = literals_of(source, &["server", "config", "proxies"])?;
+    let flags = literals_of(source, &["server", "config", "proxy"])?;
     let mut items = command_line::candidates(build, &flags)?;
     let paths = literals_of(source, &["gateway", "peer", "api"])?;
     items.extend(http::route_candidates(&paths));
