@@ -11,10 +11,6 @@ const NEWEST: Expect = WorksIn(&[7, 8]);
 const CLEAR: Expect = Lenient("the spelling has one clear meaning");
 const NO_EFFECT: Expect = Lenient("the wrong value has no effect");
 const SECURITY: Expect = Refused(ALL, "etcd would run without this security setting");
-const DIRECTORY: Expect = Refused(
-    ALL,
-    "etcd would use another directory than the one that was meant",
-);
 const OWN: Expect = Refused(ALL, "a setting of Quorate, which etcd ignores, has a wrong value");
 const V2: Expect = Refused(&[5], "the flag asks to keep data of the v2 API");
 const PORT: Expect = Refused(ALL, "no client can connect to a port above 65535");
@@ -211,7 +207,6 @@ pub const VARIABLES: Table = &[
         Works,
     ),
     ("ETCD_ENABLE_V2=true|ETCD_PROXY=off|ETCD_DEBUG=false", Works),
-    ("ETCD_wal_dir=log", DIRECTORY),
     ("ETCD_max_txn_ops=7", Works),
     ("ETCD_NAME=other", Invalid),
     ("ETCD_NAME=", NO_EFFECT),
