@@ -33,6 +33,7 @@ mod recording;
 mod services;
 mod status;
 mod system;
+mod upgrade;
 
 pub use {
     crate::recent::Audience,

@@ -177,7 +177,8 @@ async fn fetch(others: Option<&dyn Peers>, member: MemberId) -> Result<MemberSta
         return Err("this member cannot ask others for their status".into());
     };
     let fetched = tokio::time::timeout(FETCH_TIMEOUT, others.status(member)).await;
-    fetched.unwrap_or_else(|_| Err(format!("no response within {FETCH_TIMEOUT:?}")))
+    let status = fetched.map_err(|_| format!("no response within {FETCH_TIMEOUT:?}"))??;
+    Ok(crate::upgrade::without_inventions(status))
 }
 
 fn describe(member: Member, status: Result<MemberStatus, String>, runs_etcd: bool) -> MemberOverview {
