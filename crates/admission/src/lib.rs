@@ -6,5 +6,4 @@
 pub mod client_identity;
 pub mod client_limits;
 pub mod memory;
-#[doc(hidden)]
 pub mod saturation;

@@ -2,7 +2,7 @@
 
 support::seeded_bugs::declare! {
     /// Bugs that the simulation of the uploader must find.
-    pub enum UploadBug {
+    pub(crate) enum UploadBug {
         /// An object that a listing lacks still counts as stored.
         IgnoresLostObjects,
         /// The age of the oldest missing write changes only while the uploader's task runs.

@@ -62,6 +62,5 @@ pub trait Member: Send + Sync + 'static {
         0
     }
     /// Receives what an operator should know of.
-    #[doc(hidden)]
     fn notice(&self, _notice: Notice) {}
 }

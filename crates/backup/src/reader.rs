@@ -22,11 +22,11 @@ const NEW_CLUSTER: &str = "new-cluster";
 /// The content of an object, and the evidence of its history.
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct Linked<T> {
+pub(crate) struct Linked<T> {
     /// The content.
-    pub content: T,
+    pub(crate) content: T,
     /// Checksum of the log before a segment, or at the last entry of a snapshot. Earlier versions store none.
-    pub link: Option<u32>,
+    pub(crate) link: Option<u32>,
 }
 
 /// Reader of a destination.
@@ -90,11 +90,6 @@ impl Reader {
         lists.max().map(read).transpose()
     }
 
-    /// Returns the marks of all timelines.
-    pub fn usage(&self) -> Result<Usage> {
-        Ok(Usage::new(self.listing()?.iter().map(|(path, _)| &path[..])))
-    }
-
     /// Makes a timeline the one that restores use. Another one competes with it again only if its cluster runs on.
     pub fn choose(&self, timeline: Timeline) -> Result<()> {
         let listing = self.listing()?;
@@ -138,7 +133,7 @@ impl Reader {
     }
 
     /// Returns whether [`Reader::mark_as_new`] was called for the destination.
-    pub fn is_marked_as_new(&self) -> Result<bool> {
+    pub(crate) fn is_marked_as_new(&self) -> Result<bool> {
         Ok(self.listing()?.iter().any(|(path, _)| path == NEW_CLUSTER))
     }
 
@@ -163,7 +158,7 @@ impl Reader {
     }
 
     /// Returns [`Reader::entries`] for each segment in order, and downloads the next ones meanwhile.
-    pub fn segments<'a>(
+    pub(crate) fn segments<'a>(
         &'a self,
         timeline: Timeline,
         names: &'a [SegmentName],
@@ -173,7 +168,7 @@ impl Reader {
     }
 
     /// Like [`Reader::segments`], with the checksum of the log before each one.
-    pub fn linked_segments<'a>(
+    pub(crate) fn linked_segments<'a>(
         &'a self,
         timeline: Timeline,
         names: &'a [SegmentName],
@@ -230,7 +225,7 @@ impl Reader {
 
     /// Like [`Reader::snapshot`], with the checksum of the log at its last entry. Calls `progress` with the bytes that were
     /// downloaded and the size of the object.
-    pub fn linked_snapshot(
+    pub(crate) fn linked_snapshot(
         &self,
         timeline: Timeline,
         name: &SnapshotName,

@@ -103,7 +103,7 @@ impl Address {
     }
 
     /// Checks that the address can be bound: an IP address, `localhost`, empty (all addresses), or a socket file.
-    pub fn check_bindable(&self) -> Result<(), SettingsError> {
+    pub(crate) fn check_bindable(&self) -> Result<(), SettingsError> {
         let bindable = self.is_unix()
             || self.host.is_empty()
             || self.host == "localhost"

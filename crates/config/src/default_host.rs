@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 /// Returns the first address of the interface with the default route, as etcd does. IPv4 is preferred.
-pub fn find() -> Option<IpAddr> {
+pub(crate) fn find() -> Option<IpAddr> {
     let interfaces = if_addrs::get_if_addrs().ok()?;
     let table = |name| std::fs::read_to_string(name).unwrap_or_default();
     let (v4, v6) = (table("/proc/net/route"), table("/proc/net/ipv6_route"));

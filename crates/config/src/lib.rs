@@ -22,6 +22,6 @@ pub mod sources;
 pub mod value;
 mod volumes;
 
-pub use cli::{arguments, command_line, commands, suggest};
+pub use cli::{arguments, command_line, commands};
 pub use config::{Backup, Config};
 pub use sections::{discover, feature, tls_config, trace_settings};

@@ -28,9 +28,9 @@ pub struct Settings {
     /// A file has left out `advertise-client-urls`.
     pub(crate) lacks_advertised_url: bool,
     /// Variables with the prefix `ETCD_` that belong to no flag.
-    pub unknown_environment: Vec<String>,
+    pub(crate) unknown_environment: Vec<String>,
     /// Obsolete flags and keys that are set, as a message names them.
-    pub ignored: Vec<String>,
+    pub(crate) ignored: Vec<String>,
     /// Values without effect, which may have been meant for a protection, a directory, the membership or the backup.
     pub(crate) ignored_values: Vec<Ignored>,
     /// Values of flags that were given again with an empty value.
@@ -166,11 +166,7 @@ impl Settings {
     }
 
     /// Reads the bytes of a configuration file: UTF-8, or UTF-16 with a byte order mark.
-    pub fn from_file(bytes: &[u8]) -> Result<Settings, SettingsError> {
-        Settings::from_file_with(bytes, Engines::built_in())
-    }
-
-    pub(crate) fn from_file_with(bytes: &[u8], engines: Engines) -> Result<Settings, SettingsError> {
+    pub(crate) fn from_file(bytes: &[u8], engines: Engines) -> Result<Settings, SettingsError> {
         config_file::parse(&config_file::decode(bytes).map_err(SettingsError)?, engines)
     }
 
@@ -271,12 +267,12 @@ impl Settings {
     }
 
     /// Returns whether the flag is set.
-    pub fn is_set(&self, name: &str) -> bool {
+    pub(crate) fn is_set(&self, name: &str) -> bool {
         self.values.contains_key(name)
     }
 
     /// Returns names and values of all flags that are set.
-    pub fn iter(&self) -> impl Iterator<Item = (&'static str, &str)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.values.iter().map(|(name, value)| (*name, value.as_str()))
     }
 }

@@ -121,7 +121,7 @@ fn from_file(
     let bytes = std::fs::read(file)
         .map_err(|error| SettingsError(format!("cannot read the configuration file {file:?}: {error}")))?;
     let place = format!("configuration file {file:?}");
-    let mut settings = Settings::from_file_with(&bytes, flags.engines)
+    let mut settings = Settings::from_file(&bytes, flags.engines)
         .map_err(|error| SettingsError(format!("{place}: {error}")))?;
     let unknown_keys = (settings.ignored_values.iter_mut()).filter_map(|ignored| match &mut ignored.source {
         Source::Unknown(message) | Source::Repeated(message) => Some(message),

@@ -52,7 +52,7 @@ pub fn check(flag: &Flag, value: &str) -> Result<(), String> {
 }
 
 /// Returns the value in its plainest form, in which numbers are decimal and have no unit. The error is the reason.
-pub fn normalize(flag: &Flag, value: &str) -> Result<String, String> {
+pub(crate) fn normalize(flag: &Flag, value: &str) -> Result<String, String> {
     let text = value.trim();
     let (normal, expected) = match flag.kind {
         Kind::Text | Kind::List => return Ok(value.to_owned()),
@@ -138,7 +138,7 @@ pub(crate) fn integer(text: &str, zero_means_octal: bool) -> Option<i128> {
 
 /// Parses a number of bytes with an optional unit, such as `8GiB`, `8Gi`, `8 gb` or `1.5G`. Units with an `i` are powers of
 /// 1,024, and the others are powers of 1,000.
-pub fn size(text: &str) -> Option<u64> {
+pub(crate) fn size(text: &str) -> Option<u64> {
     let text = text.trim();
     let number = text.trim_end_matches(|last: char| last.is_ascii_alphabetic());
     let (number, unit) = (number.trim_end(), &text[number.len()..]);

@@ -7,9 +7,9 @@ use thiserror::Error;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Cursor {
     /// Revision of the whole query.
-    pub revision: i64,
+    pub(crate) revision: i64,
     /// The next key, or an encoded revision.
-    pub position: Bytes,
+    pub(crate) position: Bytes,
 }
 
 /// A cursor that the server has not created.

@@ -31,16 +31,14 @@ pub use execution::source::{ChangeVisitor, HistoryRead, Leases, Source, Version,
 pub use formats::decode::decode;
 pub use formats::descriptors::{Descriptors, InvalidDescriptors};
 pub use matching::matcher::{InvalidPattern, Matcher};
-#[doc(hidden)]
 pub use problems::causes::shown_problems;
-#[doc(hidden)]
 pub use problems::{describe_expiry, expires_soon, kinds_in_status, problems};
 pub use queries::diff::{Diff, DiffSlice};
 pub use queries::history::{ChangeForm, History, HistorySlice};
 pub use queries::search::{Search, SearchSlice};
 pub use queries::size::{SizeSlice, measure};
-pub use queries::tree::{Tree, TreeSlice, count};
-pub use ranges::{starting_at, with_prefix};
+pub use queries::tree::{Tree, TreeSlice};
+pub use ranges::with_prefix;
 
 /// Messages of the service.
 pub use model::pb::quorate::console::v1 as pb;

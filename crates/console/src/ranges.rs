@@ -9,7 +9,7 @@ pub fn with_prefix(prefix: &Bytes) -> KeyRange {
 }
 
 /// Returns the parts of sorted ranges at or after `start`.
-pub fn starting_at(ranges: &[KeyRange], start: &Bytes) -> Vec<KeyRange> {
+pub(crate) fn starting_at(ranges: &[KeyRange], start: &Bytes) -> Vec<KeyRange> {
     let parts = ranges.iter().map(|range| match range {
         KeyRange::Single(key) if key < start => KeyRange::Interval(start.clone(), start.clone()),
         KeyRange::Single(_) => range.clone(),

@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::io;
 
 /// First argument of a completion request. The shell, the index of the current word and all words follow.
-pub const REQUEST: &str = "__complete";
+pub(crate) const REQUEST: &str = "__complete";
 
 /// Script for bash. `NAME` stands for the program.
 const BASH: &str = r#"# bash completion for NAME
@@ -45,7 +45,7 @@ pub fn words(words: &'static [&'static str]) -> ArgValueCandidates {
 }
 
 /// Returns the script for a shell, or `None` if there is none for it.
-pub fn script(shell: &str, documented: &mut Command) -> Option<Vec<u8>> {
+pub(crate) fn script(shell: &str, documented: &mut Command) -> Option<Vec<u8>> {
     let name = documented.get_name().to_owned();
     let script = match shell {
         "bash" => BASH,
@@ -62,7 +62,7 @@ pub fn script(shell: &str, documented: &mut Command) -> Option<Vec<u8>> {
 }
 
 /// Returns the candidates for a request, one per line, with descriptions for shells that show them.
-pub fn candidates(documented: &mut Command, request: &[OsString]) -> io::Result<Vec<u8>> {
+pub(crate) fn candidates(documented: &mut Command, request: &[OsString]) -> io::Result<Vec<u8>> {
     let [shell, index, words @ ..] = request else {
         return Err(io::Error::other("expected a shell, an index and words"));
     };

@@ -23,15 +23,15 @@ const BULK_TIMEOUT: Duration = Duration::from_secs(30);
 const BULK_RESPONSE_BYTES: usize = 64 << 20;
 
 /// The parsed global flags.
-pub struct Context {
-    pub printer: Printer,
+pub(crate) struct Context {
+    pub(crate) printer: Printer,
     /// `--command-timeout`.
-    pub timeout: Duration,
+    pub(crate) timeout: Duration,
     /// Whether `--command-timeout` was given.
-    pub timeout_given: bool,
-    pub endpoints: Vec<String>,
+    pub(crate) timeout_given: bool,
+    pub(crate) endpoints: Vec<String>,
     /// The beginning of a command for the same cluster.
-    pub program: String,
+    pub(crate) program: String,
     /// Whether the endpoints are other than the default.
     endpoints_given: bool,
     options: Options,
@@ -40,7 +40,7 @@ pub struct Context {
 
 /// The calls that a connection is for.
 #[derive(Clone, Copy)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     Any,
     /// At first only the status, the members and the overview.
     Status,
@@ -52,7 +52,7 @@ pub enum Purpose {
 
 impl Context {
     /// `formats` are those that the command has.
-    pub async fn new(global: &Global, formats: &[Format]) -> Result<Context> {
+    pub(crate) async fn new(global: &Global, formats: &[Format]) -> Result<Context> {
         if global.debug {
             show_flags(global);
         }
@@ -93,17 +93,17 @@ impl Context {
     }
 
     /// Connects to one of the endpoints. Each call has the command's timeout.
-    pub async fn client(&self) -> Result<Client> {
+    pub(crate) async fn client(&self) -> Result<Client> {
         self.client_of_any(Purpose::Any).await
     }
 
     /// Like [`Context::client`], with a login that needs no quorum. See [`Client::connect_for_status`].
-    pub async fn status_client(&self) -> Result<Client> {
+    pub(crate) async fn status_client(&self) -> Result<Client> {
         self.client_of_any(Purpose::Status).await
     }
 
     /// Like [`Context::client`], with default limits that suit a command that moves many keys.
-    pub async fn bulk_client(&self) -> Result<Client> {
+    pub(crate) async fn bulk_client(&self) -> Result<Client> {
         let timeout = if self.timeout_given {
             self.timeout
         } else {
@@ -116,7 +116,7 @@ impl Context {
     }
 
     /// Like [`Context::client_without_timeout`], for one of the endpoints.
-    pub async fn client_of(&self, endpoint: &str) -> Result<Client> {
+    pub(crate) async fn client_of(&self, endpoint: &str) -> Result<Client> {
         let purpose = Purpose::Patient(self.patience());
         self.client_among(vec![endpoint.to_owned()], purpose).await
     }
@@ -156,7 +156,7 @@ impl Context {
     }
 
     /// Returns the client that was connected last.
-    pub fn last_client(&self) -> Option<Client> {
+    pub(crate) fn last_client(&self) -> Option<Client> {
         self.last_client
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -164,12 +164,12 @@ impl Context {
     }
 
     /// Makes a client the one whose write an error describes.
-    pub fn set_last_client(&self, client: &Client) {
+    pub(crate) fn set_last_client(&self, client: &Client) {
         *self.last_client.lock().unwrap_or_else(PoisonError::into_inner) = Some(client.clone());
     }
 
     /// Connects to one endpoint. The inner error concerns only this endpoint, and is for a report about all of them.
-    pub async fn client_at(
+    pub(crate) async fn client_at(
         &self,
         endpoint: &str,
         purpose: Purpose,
@@ -183,12 +183,12 @@ impl Context {
     }
 
     /// Connects for a command that etcdctl does not limit. Calls have no timeout.
-    pub async fn client_without_timeout(&self) -> Result<Client> {
+    pub(crate) async fn client_without_timeout(&self) -> Result<Client> {
         self.client_within(self.patience()).await
     }
 
     /// Like [`Context::client_without_timeout`], for a command that has a time limit of its own.
-    pub async fn client_within(&self, patience: Duration) -> Result<Client> {
+    pub(crate) async fn client_within(&self, patience: Duration) -> Result<Client> {
         self.client_of_any(Purpose::Patient(patience)).await
     }
 
@@ -201,7 +201,7 @@ impl Context {
     }
 
     /// Returns the metrics of an endpoint.
-    pub async fn metrics(&self, endpoint: &str) -> std::io::Result<String> {
+    pub(crate) async fn metrics(&self, endpoint: &str) -> std::io::Result<String> {
         tokio::time::timeout(self.timeout, rpc_client::metrics(endpoint, &self.options)).await?
     }
 
@@ -246,7 +246,7 @@ impl Context {
     }
 
     /// Connects to another cluster with changed options. Calls have no timeout.
-    pub async fn client_with(&self, change: impl FnOnce(&mut Options)) -> Result<Client> {
+    pub(crate) async fn client_with(&self, change: impl FnOnce(&mut Options)) -> Result<Client> {
         let mut options = self.options.clone();
         change(&mut options);
         let client = self
@@ -256,7 +256,7 @@ impl Context {
     }
 
     /// Returns the endpoints of the flag, or with `--cluster` those of all members.
-    pub async fn endpoints(&self, cluster: bool) -> Result<Vec<String>> {
+    pub(crate) async fn endpoints(&self, cluster: bool) -> Result<Vec<String>> {
         if !cluster {
             return Ok(self.endpoints.clone());
         }
@@ -284,32 +284,32 @@ impl Context {
     }
 
     /// Returns the URLs at which this machine can expect a member to respond.
-    pub async fn client_urls(&self, member: &Member) -> Vec<String> {
+    pub(crate) async fn client_urls(&self, member: &Member) -> Vec<String> {
         crate::advertised::urls(&self.options, member).await
     }
 
     /// Returns the options for further connections.
-    pub fn options(&self) -> Options {
+    pub(crate) fn options(&self) -> Options {
         self.options.clone()
     }
 
     /// Returns the name that `--user` gives.
-    pub fn user(&self) -> Option<&str> {
+    pub(crate) fn user(&self) -> Option<&str> {
         self.options.credentials.as_ref().map(|(name, _)| &**name)
     }
 
     /// Prints a response.
-    pub fn print(&self, report: Report) -> Result {
+    pub(crate) fn print(&self, report: Report) -> Result {
         Ok(self.printer.print(&report)?)
     }
 
     /// Prints any other result.
-    pub fn summarize(&self, summary: Summary) -> Result {
+    pub(crate) fn summarize(&self, summary: Summary) -> Result {
         Ok(self.printer.summarize(&summary)?)
     }
 
     /// See [`Printer::say`].
-    pub fn say(&self, line: impl Display) -> Result {
+    pub(crate) fn say(&self, line: impl Display) -> Result {
         Ok(self.printer.say(line)?)
     }
 }
@@ -396,7 +396,7 @@ fn options(global: &Global, printer: &Printer) -> Result<Options> {
 }
 
 /// Returns the user and the password. Asks for the password if the flags do not have it.
-pub fn credentials(
+pub(crate) fn credentials(
     printer: &Printer,
     user: &str,
     password: &str,
@@ -433,7 +433,7 @@ fn tls(global: &Global) -> Result<Option<Tls>> {
 }
 
 /// Returns the paths of certificate and key. One without the other is an error.
-pub fn identity(cert: &str, key: &str) -> Result<Option<(std::path::PathBuf, std::path::PathBuf)>> {
+pub(crate) fn identity(cert: &str, key: &str) -> Result<Option<(std::path::PathBuf, std::path::PathBuf)>> {
     match (cert, key) {
         ("", "") => Ok(None),
         (cert, key) if !cert.is_empty() && !key.is_empty() => Ok(Some((cert.into(), key.into()))),
@@ -444,7 +444,7 @@ pub fn identity(cert: &str, key: &str) -> Result<Option<(std::path::PathBuf, std
 }
 
 /// Reads a line from standard input. If that is a terminal, it does not show what is typed.
-pub fn ask_password(printer: &Printer, prompt: &str) -> Result<String> {
+pub(crate) fn ask_password(printer: &Printer, prompt: &str) -> Result<String> {
     use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
     printer.write_text(prompt)?;
     let stdin = std::io::stdin();
@@ -472,6 +472,6 @@ pub fn ask_password(printer: &Printer, prompt: &str) -> Result<String> {
 const WIDTH_MAX: usize = 120;
 
 /// Returns the revision in a header.
-pub fn revision(header: &Option<ResponseHeader>) -> i64 {
+pub(crate) fn revision(header: &Option<ResponseHeader>) -> i64 {
     header.map_or(0, |header| header.revision)
 }

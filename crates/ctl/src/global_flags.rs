@@ -7,12 +7,12 @@ use std::time::Duration;
 use support::UnsafeAllow;
 
 /// Prefix of the environment variables.
-pub const PREFIX: &str = "ETCDCTL_";
+pub(crate) const PREFIX: &str = "ETCDCTL_";
 const FORMATS: &[&str] = &["simple", "table", "json", "fields", "protobuf"];
 
 /// Flags of all commands. `options` lists them.
 #[derive(Args, Clone, Debug)]
-pub struct Global {
+pub(crate) struct Global {
     /// Comma-separated addresses of cluster members
     #[arg(
         long,
@@ -22,49 +22,49 @@ pub struct Global {
         default_value = "127.0.0.1:2379",
         value_name = "ADDRESSES"
     )]
-    pub endpoints: Vec<String>,
+    pub(crate) endpoints: Vec<String>,
     /// Output format: simple, table, json, fields or protobuf
     #[arg(short, long, global = true, default_value = "simple", value_name = "FORMAT", add = words(FORMATS))]
-    pub write_out: String,
+    pub(crate) write_out: String,
     /// Print byte strings and IDs in hexadecimal
     #[arg(long, global = true)]
-    pub hex: bool,
+    pub(crate) hex: bool,
     /// Connection timeout
     #[arg(long, global = true, default_value = "2s", value_parser = grammar::parse_timeout, value_name = "DURATION")]
-    pub dial_timeout: Duration,
+    pub(crate) dial_timeout: Duration,
     /// Timeout for short commands
     #[arg(long, global = true, default_value = "5s", value_parser = grammar::parse_timeout, value_name = "DURATION")]
-    pub command_timeout: Duration,
+    pub(crate) command_timeout: Duration,
     /// Idle time before a keepalive ping is sent
     #[arg(long, global = true, default_value = "2s", value_parser = grammar::parse_timeout, value_name = "DURATION")]
-    pub keepalive_time: Duration,
+    pub(crate) keepalive_time: Duration,
     /// How long to wait for a keepalive response
     #[arg(long, global = true, default_value = "6s", value_parser = grammar::parse_timeout, value_name = "DURATION")]
-    pub keepalive_timeout: Duration,
+    pub(crate) keepalive_timeout: Duration,
     /// Maximum request size in bytes, 0 for 2 MiB
     #[arg(long, global = true, default_value = "0", value_parser = grammar::parse_size, value_name = "BYTES")]
-    pub max_request_bytes: usize,
+    pub(crate) max_request_bytes: usize,
     /// Maximum response size in bytes, 0 for 2 GiB
     #[arg(long, global = true, default_value = "0", value_parser = grammar::parse_size, value_name = "BYTES")]
-    pub max_recv_bytes: usize,
+    pub(crate) max_recv_bytes: usize,
     /// Connect without TLS unless an address or a certificate flag requires it
     #[arg(long, global = true, default_value = "true", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL", hide_possible_values = true, action = ArgAction::Set)]
-    pub insecure_transport: bool,
+    pub(crate) insecure_transport: bool,
     /// Accept non-TLS endpoints from DNS discovery
     #[arg(long, global = true, default_value = "true", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL", hide_possible_values = true, action = ArgAction::Set)]
-    pub insecure_discovery: bool,
+    pub(crate) insecure_discovery: bool,
     /// Accept any server certificate (insecure, for tests only)
     #[arg(long, global = true)]
-    pub insecure_skip_tls_verify: bool,
+    pub(crate) insecure_skip_tls_verify: bool,
     /// Client certificate (PEM file)
     #[arg(value_name = "FILE", value_hint = ValueHint::FilePath, long, global = true, default_value = "", hide_default_value = true)]
-    pub cert: String,
+    pub(crate) cert: String,
     /// Private key of the client certificate (PEM file)
     #[arg(value_name = "FILE", value_hint = ValueHint::FilePath, long, global = true, default_value = "", hide_default_value = true)]
-    pub key: String,
+    pub(crate) key: String,
     /// CA certificates to verify servers with (PEM file)
     #[arg(value_name = "FILE", value_hint = ValueHint::FilePath, long, global = true, default_value = "", hide_default_value = true)]
-    pub cacert: String,
+    pub(crate) cacert: String,
     /// JSON Web Token to authenticate with instead of a password
     #[arg(
         value_name = "TOKEN",
@@ -73,7 +73,7 @@ pub struct Global {
         default_value = "",
         hide_default_value = true
     )]
-    pub auth_jwt_token: String,
+    pub(crate) auth_jwt_token: String,
     /// User name. Prompts for the password if none is given
     #[arg(
         value_name = "USER[:PASSWORD]",
@@ -82,10 +82,10 @@ pub struct Global {
         default_value = "",
         hide_default_value = true
     )]
-    pub user: String,
+    pub(crate) user: String,
     /// The user's password
     #[arg(long, global = true, default_value = "", hide_default_value = true)]
-    pub password: String,
+    pub(crate) password: String,
     /// Domain whose SRV records list the endpoints
     #[arg(
         value_name = "DOMAIN",
@@ -95,7 +95,7 @@ pub struct Global {
         default_value = "",
         hide_default_value = true
     )]
-    pub discovery_srv: String,
+    pub(crate) discovery_srv: String,
     /// Service name in the SRV records
     #[arg(
         value_name = "NAME",
@@ -104,27 +104,27 @@ pub struct Global {
         default_value = "",
         hide_default_value = true
     )]
-    pub discovery_srv_name: String,
+    pub(crate) discovery_srv_name: String,
     /// Unsafe behaviors of etcd to bring back, such as keep-revision
     #[arg(value_name = "NAMES", long, global = true, env = UnsafeAllow::VARIABLE, default_value = "", hide_default_value = true, hide_env_values = true)]
-    pub unsafe_allow: UnsafeAllow,
+    pub(crate) unsafe_allow: UnsafeAllow,
     /// Print the values of all global flags to standard error, without passwords and tokens
     #[arg(long, global = true)]
-    pub debug: bool,
+    pub(crate) debug: bool,
     /// Names of the flags that the command line or the environment has set.
     #[arg(skip)]
-    pub given: Vec<String>,
+    pub(crate) given: Vec<String>,
 }
 
 impl Global {
     /// Returns whether a flag was given.
-    pub fn is_given(&self, flag: &str) -> bool {
+    pub(crate) fn is_given(&self, flag: &str) -> bool {
         self.given.iter().any(|given| given == flag)
     }
 }
 
 /// Prints the global flags as environment variables, for `--debug`. Its output ends up in logs and tickets.
-pub fn show_flags(global: &Global) {
+pub(crate) fn show_flags(global: &Global) {
     let user = match global.user.split_once(':') {
         Some((name, password)) => format!("{name}:{}", mask(password)),
         None => global.user.clone(),
@@ -179,6 +179,6 @@ fn unquote(endpoint: &str) -> std::result::Result<String, std::convert::Infallib
 }
 
 /// Returns the environment variable for a flag.
-pub fn variable(flag: &str) -> String {
+pub(crate) fn variable(flag: &str) -> String {
     format!("{PREFIX}{}", flag.to_uppercase().replace('-', "_"))
 }

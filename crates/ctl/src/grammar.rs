@@ -96,7 +96,7 @@ pub(crate) fn check_values(
 }
 
 /// Returns whether the error is a request for help.
-pub fn is_help(error: &clap::Error) -> bool {
+pub(crate) fn is_help(error: &clap::Error) -> bool {
     matches!(
         error.kind(),
         ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
@@ -198,7 +198,7 @@ fn flag_advice(command: &str, flag: &str, has_similar: bool) -> Option<&'static 
 
 /// Converts a parse error to cobra's message, with a suggestion for a mistyped command or flag. Prints the help if the
 /// error is a request for it.
-pub fn parse_failure(error: &clap::Error, grammar: &clap::Command) -> Failure {
+pub(crate) fn parse_failure(error: &clap::Error, grammar: &clap::Command) -> Failure {
     let name = grammar.get_name();
     let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
     if is_help(error) {

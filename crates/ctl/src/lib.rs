@@ -35,11 +35,9 @@ pub use cli::help::documented as command_line;
 pub use command::access::application::prefix_permissions;
 pub use command::access::user::new_password;
 pub use command::completion::{PAGES as COMPLETION_PAGES, script as completion_script};
-pub use command::keys::{txn, watch_args};
-pub use command::version::ETCD_VERSION;
+pub use command::keys::txn;
 pub use confirmation::confirm;
 pub use exit::report::Failure;
-#[doc(hidden)]
 pub use {
     blocking::BlockingClient, command::transfer::parse_time, file_access::inherit_access, shell::with_flags,
 };

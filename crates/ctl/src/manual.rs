@@ -142,7 +142,7 @@ fn heading(text: &str) -> String {
 }
 
 /// Returns the descriptions of a command's flags. `names` selects some of them.
-pub fn flags(documented: &Command, names: Option<&[&str]>) -> StyledStr {
+pub(crate) fn flags(documented: &Command, names: Option<&[&str]>) -> StyledStr {
     let is_selected = |arg: &&Arg| {
         let name = arg.get_long().unwrap_or_default();
         names.is_none_or(|names| names.contains(&name))
@@ -248,7 +248,7 @@ fn with_help(mut grammar: Command, documented: &mut Command) -> Command {
 }
 
 /// Writes a manual page for the program and each of its commands, such as `quoratectl-lease-grant.1`.
-pub fn write_pages(documented: &Command, pages: &[Page], dir: &Path) -> io::Result<()> {
+pub(crate) fn write_pages(documented: &Command, pages: &[Page], dir: &Path) -> io::Result<()> {
     let mut documented = documented.clone();
     documented.build();
     write_page(&documented, documented.get_name(), "", pages, dir)

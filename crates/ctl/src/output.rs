@@ -24,7 +24,7 @@ pub(crate) fn write_error_text(text: &str) {
 }
 
 /// Prints a line in the format of etcd's logs, which programs that call etcdctl know to ignore.
-pub fn log(level: &str, message: &str, fields: &[(&str, &str)]) {
+pub(crate) fn log(level: &str, message: &str, fields: &[(&str, &str)]) {
     let mut line = Object::new()
         .field("level", json_string(level))
         .string("msg", message);
@@ -47,7 +47,7 @@ pub(crate) fn columns() -> Option<usize> {
 }
 
 /// Writes to standard output without buffering. A terminal gets control characters as escapes.
-pub fn write_out(bytes: &[u8]) -> Result {
+pub(crate) fn write_out(bytes: &[u8]) -> Result {
     match is_terminal() {
         true => write_styled(harmless(bytes).as_bytes()),
         false => write_styled(bytes),

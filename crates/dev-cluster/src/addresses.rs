@@ -12,9 +12,9 @@ use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::Path;
 
 /// Number of members in the cluster.
-pub const MEMBERS: u8 = 3;
+pub(crate) const MEMBERS: u8 = 3;
 /// File that contains `127.A.B`.
-pub const NETWORK_FILE: &str = "network";
+pub(crate) const NETWORK_FILE: &str = "network";
 const FIRST_PORT: u16 = 23790;
 /// Distance between the first ports of two attempts.
 const STEP: u16 = 10;
@@ -23,9 +23,9 @@ const TRIES: u16 = 100;
 const PEER_PORT: u16 = 23789;
 
 /// Ports for clients, reserved for this process.
-pub struct Ports {
+pub(crate) struct Ports {
     /// Port of the first member. The others have the next ones.
-    pub first: u16,
+    pub(crate) first: u16,
     /// Abstract sockets, which only one process can bind. They prevent two concurrent runs from choosing the same free
     /// ports.
     _reserved: Vec<UnixListener>,
@@ -33,7 +33,7 @@ pub struct Ports {
 
 impl Ports {
     /// Reserves `first` and the ports after it, or finds free ones.
-    pub fn reserve(first: Option<u16>) -> Result<Ports, String> {
+    pub(crate) fn reserve(first: Option<u16>) -> Result<Ports, String> {
         if let Some(first) = first {
             return Ports::try_reserve(first).map_err(|(port, error)| match error.kind() {
                 io::ErrorKind::AddrInUse => format!(
@@ -63,18 +63,18 @@ impl Ports {
     }
 
     /// Returns the URL at which clients reach a member.
-    pub fn client_url(&self, member: u8) -> String {
+    pub(crate) fn client_url(&self, member: u8) -> String {
         format!("http://127.0.0.1:{}", self.first + u16::from(member) - 1)
     }
 }
 
 /// Network of the members' peer addresses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Network(u8, u8);
+pub(crate) struct Network(u8, u8);
 
 impl Network {
     /// Reads the network of the data in `dir`, or chooses a free one and writes it there.
-    pub fn of(dir: &Path) -> Result<Network, String> {
+    pub(crate) fn of(dir: &Path) -> Result<Network, String> {
         let path = dir.join(NETWORK_FILE);
         let failed = |error| format!("cannot use {}: {error}", path.display());
         match fs::read_to_string(&path) {
@@ -129,7 +129,7 @@ impl Network {
     }
 
     /// Returns the URL at which the other members reach a member.
-    pub fn peer_url(self, member: u8) -> String {
+    pub(crate) fn peer_url(self, member: u8) -> String {
         format!("http://{}", self.address(member))
     }
 }

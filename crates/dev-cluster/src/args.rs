@@ -25,31 +25,31 @@ use std::path::PathBuf;
   quorate dev -- go test ./...    # Run a program with ETCDCTL_ENDPOINTS set
   quorate dev --keep              # Keep the data for the next run with --keep"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// First of the three client ports, or 0 for free ones [default: the first free ports from 23790]
     #[arg(long, value_parser = clap::value_parser!(u16).range(..=65533))]
-    pub port: Option<u16>,
+    pub(crate) port: Option<u16>,
     /// Generate background traffic: puts, gets, watches and leases
     #[arg(long)]
-    pub load: bool,
+    pub(crate) load: bool,
     /// Start with sample data: configuration with a history, services with leases, and an election
     #[arg(long)]
-    pub sample: bool,
+    pub(crate) sample: bool,
     /// Keep the data between runs, in DIR or ~/.local/share/quorate/dev
     #[arg(long, value_name = "DIR", num_args = 0..=1, require_equals = true)]
-    pub keep: Option<Option<PathBuf>>,
+    pub(crate) keep: Option<Option<PathBuf>>,
     /// Also print the members' logs to the terminal
     #[arg(long)]
-    pub verbose: bool,
+    pub(crate) verbose: bool,
     /// Program to run instead of the prompt, with its arguments. The cluster stops when it exits
     #[arg(last = true, value_name = "PROGRAM")]
-    pub program: Vec<String>,
+    pub(crate) program: Vec<String>,
     #[command(subcommand)]
-    pub command: Option<Command>,
+    pub(crate) command: Option<Command>,
 }
 
 #[derive(Subcommand, PartialEq, Eq, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Show the members and which of them leads
     Status,
     /// Stop a member as a crash would
@@ -63,14 +63,14 @@ pub enum Command {
 }
 
 #[derive(clap::Args, PartialEq, Eq, Debug)]
-pub struct Target {
+pub(crate) struct Target {
     /// A number from 1 to 3, a name such as m2, or "leader"
     member: String,
 }
 
 impl Command {
     /// Returns the name of the command, and its member or an empty string.
-    pub fn words(&self) -> (&str, &str) {
+    pub(crate) fn words(&self) -> (&str, &str) {
         match self {
             Command::Status => ("status", ""),
             Command::Kill(target) => ("kill", &target.member),
@@ -83,7 +83,7 @@ impl Command {
 
 impl Args {
     /// Parses the arguments after `quorate dev`.
-    pub fn parse_from(args: Vec<String>) -> Result<Args, clap::Error> {
+    pub(crate) fn parse_from(args: Vec<String>) -> Result<Args, clap::Error> {
         let args = std::iter::once("quorate dev".to_owned()).chain(args);
         let matches = Args::command().try_get_matches_from(args)?;
         Args::from_arg_matches(&matches)

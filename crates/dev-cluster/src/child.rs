@@ -29,10 +29,10 @@ const FOREIGN_VARIABLES: [&str; 5] = [
     "ETCDCTL_DISCOVERY_SRV",
 ];
 /// Environment variable with the endpoints.
-pub const ENDPOINTS: &str = "ETCDCTL_ENDPOINTS";
+pub(crate) const ENDPOINTS: &str = "ETCDCTL_ENDPOINTS";
 
 /// Runs the command of a child process. Returns `None` if a user started this process.
-pub fn run(args: &[String], host: &dyn Host) -> Option<ExitCode> {
+pub(crate) fn run(args: &[String], host: &dyn Host) -> Option<ExitCode> {
     let (kind, args) = args.split_first()?;
     if kind == MEMBER {
         return process::run_member(args, host);
@@ -54,7 +54,7 @@ pub fn run(args: &[String], host: &dyn Host) -> Option<ExitCode> {
 }
 
 /// Returns a child process that runs the command `words` against `endpoints`.
-pub fn client(words: &[String], endpoints: &str) -> Command {
+pub(crate) fn client(words: &[String], endpoints: &str) -> Command {
     let mut command = this_program(CLIENT_NAME, CLIENT);
     command.args(words);
     // Settings for another cluster must not apply here.
@@ -71,12 +71,12 @@ pub fn client(words: &[String], endpoints: &str) -> Command {
 }
 
 /// Returns a child process that runs a member.
-pub fn member() -> Command {
+pub(crate) fn member() -> Command {
     this_program("quorate", MEMBER)
 }
 
 /// Returns a child process that runs a program with the cluster's endpoints and control socket in its environment.
-pub fn program(words: &[String], endpoints: &str, socket: &str) -> Command {
+pub(crate) fn program(words: &[String], endpoints: &str, socket: &str) -> Command {
     let mut command = this_program("quorate", PROGRAM);
     command
         .args(words)
@@ -89,7 +89,7 @@ pub fn program(words: &[String], endpoints: &str, socket: &str) -> Command {
 }
 
 /// Returns a client that the user can run: by its name if it is in `path`, or else the one beside `program`.
-pub fn installed_client(path: &OsStr, program: Option<&Path>) -> Option<String> {
+pub(crate) fn installed_client(path: &OsStr, program: Option<&Path>) -> Option<String> {
     let can_run =
         |file: &Path| file.is_file() && rustix::fs::access(file, rustix::fs::Access::EXEC_OK).is_ok();
     let is_in_path =
@@ -102,7 +102,7 @@ pub fn installed_client(path: &OsStr, program: Option<&Path>) -> Option<String> 
 }
 
 /// Runs a process to its end. Its standard input is `input`, or that of this process.
-pub fn run_with(mut command: Command, input: Option<String>) -> std::io::Result<ExitStatus> {
+pub(crate) fn run_with(mut command: Command, input: Option<String>) -> std::io::Result<ExitStatus> {
     let Some(input) = input else {
         return command.status();
     };

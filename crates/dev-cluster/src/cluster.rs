@@ -18,13 +18,13 @@ const FLAGS: &[&str] = &[
 ];
 
 /// A cluster whose members are children of this process.
-pub struct Cluster {
+pub(crate) struct Cluster {
     members: Vec<Member>,
 }
 
 impl Cluster {
     /// Prepares a cluster with its data in `directory`. Does not start it.
-    pub async fn new(
+    pub(crate) async fn new(
         directory: &Directory,
         ports: &Ports,
         network: Network,
@@ -57,52 +57,52 @@ impl Cluster {
     }
 
     /// Starts all members, and waits until they serve clients.
-    pub async fn start(&self) -> Result<(), String> {
+    pub(crate) async fn start(&self) -> Result<(), String> {
         self.members.iter().try_for_each(Member::start)?;
         futures::future::try_join_all(self.members.iter().map(Member::ready)).await?;
         Ok(())
     }
 
     /// Kills all members. Their data is deleted next, or their logs are replayed.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.members.iter().for_each(Member::close);
     }
 
     /// Returns the members, in the order of their numbers from 1 on.
-    pub fn members(&self) -> &[Member] {
+    pub(crate) fn members(&self) -> &[Member] {
         &self.members
     }
 
     /// Returns the members that run, and are not frozen.
-    pub fn running(&self) -> impl Iterator<Item = &Member> {
+    pub(crate) fn running(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| member.is_running())
     }
 
     /// Returns the addresses at which clients reach the members, separated by commas.
-    pub fn endpoints(&self) -> String {
+    pub(crate) fn endpoints(&self) -> String {
         let addresses: Vec<_> = self.members.iter().map(Member::address).collect();
         addresses.join(",")
     }
 
     /// Returns the client URL of a running member, or of the first if none is running.
-    pub fn endpoint(&self) -> &str {
+    pub(crate) fn endpoint(&self) -> &str {
         &self.running().next().unwrap_or(&self.members[0]).client_url
     }
 
     /// Returns a client for all members.
-    pub async fn client(&self) -> Result<Client, String> {
+    pub(crate) async fn client(&self) -> Result<Client, String> {
         let urls = self.members.iter().map(|member| member.client_url.clone());
         connect(urls.collect()).await
     }
 
     /// Returns the state of every member.
-    pub async fn states(&self) -> Vec<State> {
+    pub(crate) async fn states(&self) -> Vec<State> {
         futures::future::join_all(self.members.iter().map(Member::state)).await
     }
 
     /// Waits until exactly one member leads, and returns it. A leader that was frozen takes a moment to notice its
     /// successor. Returns `None` after the timeout.
-    pub async fn leader(&self, timeout: Duration) -> Option<&Member> {
+    pub(crate) async fn leader(&self, timeout: Duration) -> Option<&Member> {
         let deadline = Instant::now() + timeout;
         loop {
             let states = self.members.iter().zip(self.states().await);

@@ -8,7 +8,7 @@ use clap::{Arg, Command};
 
 /// Candidates for the current word.
 #[derive(PartialEq, Eq, Debug)]
-pub enum Candidates {
+pub(crate) enum Candidates {
     /// A list of words.
     Words(Vec<String>),
     /// Keys of the store that begin with the current word.
@@ -19,7 +19,7 @@ pub enum Candidates {
 const KEY_ARGUMENTS: &[(&str, usize)] = &[("get", 2), ("put", 1), ("del", 2), ("watch", 2)];
 
 /// Returns the candidates. `members` has the name of each member, and the phase of its process.
-pub fn candidates(grammar: &Command, members: &[(&str, Option<Phase>)], typed: &Typed) -> Candidates {
+pub(crate) fn candidates(grammar: &Command, members: &[(&str, Option<Phase>)], typed: &Typed) -> Candidates {
     let found = find(grammar, members, typed);
     match found {
         Candidates::Keys => Candidates::Keys,

@@ -11,7 +11,7 @@ const PREFIX: &str = "quorate-dev-";
 const TEMPORARY_FILE: &str = "temporary";
 
 /// A directory that is locked by this process as long as this value lives.
-pub struct Directory {
+pub(crate) struct Directory {
     path: PathBuf,
     is_kept: bool,
     /// The directory itself, locked. The kernel releases the lock when the process ends.
@@ -20,7 +20,7 @@ pub struct Directory {
 
 impl Directory {
     /// Creates a directory for data that is deleted at the end.
-    pub fn temporary() -> Result<Directory, String> {
+    pub(crate) fn temporary() -> Result<Directory, String> {
         let parent = std::env::temp_dir();
         let failed = |error| format!("cannot create a directory in {}: {error}", parent.display());
         loop {
@@ -44,7 +44,7 @@ impl Directory {
     }
 
     /// Opens or creates a directory for data that is kept.
-    pub fn kept(path: &Path) -> Result<Directory, String> {
+    pub(crate) fn kept(path: &Path) -> Result<Directory, String> {
         let shown = path.display();
         let failed = |error| format!("cannot use the directory {shown}: {error}");
         DirBuilder::new()
@@ -73,22 +73,22 @@ impl Directory {
     }
 
     /// Returns the path. That of a kept directory is absolute.
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
     /// Returns the file to which all members log.
-    pub fn log(&self) -> PathBuf {
+    pub(crate) fn log(&self) -> PathBuf {
         self.path.join("log")
     }
 
     /// Returns whether the data is kept.
-    pub fn is_kept(&self) -> bool {
+    pub(crate) fn is_kept(&self) -> bool {
         self.is_kept
     }
 
     /// Deletes the data unless it is kept. The members must have stopped.
-    pub fn end(&self) -> io::Result<()> {
+    pub(crate) fn end(&self) -> io::Result<()> {
         if self.is_kept {
             return Ok(());
         }
@@ -100,7 +100,7 @@ impl Directory {
 }
 
 /// Returns `~/.local/share/quorate/dev`, or the directory for such data that the environment sets.
-pub fn default_kept() -> Result<PathBuf, String> {
+pub(crate) fn default_kept() -> Result<PathBuf, String> {
     let absolute = |name: &str| {
         std::env::var_os(name)
             .map(PathBuf::from)
@@ -114,7 +114,7 @@ pub fn default_kept() -> Result<PathBuf, String> {
 }
 
 /// Deletes the directories of killed runs. Returns their paths.
-pub fn remove_abandoned() -> Vec<PathBuf> {
+pub(crate) fn remove_abandoned() -> Vec<PathBuf> {
     remove_abandoned_in(&std::env::temp_dir())
 }
 

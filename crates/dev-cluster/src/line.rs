@@ -1,24 +1,24 @@
 //! Lines of the prompt, split into words like in a shell.
 
 /// Splits a line into words. A word that begins with `#` begins a comment.
-pub fn words(line: &str) -> Result<Vec<String>, String> {
+pub(crate) fn words(line: &str) -> Result<Vec<String>, String> {
     shlex::split(line).ok_or_else(|| "a quote is not closed".to_owned())
 }
 
 /// A partial line, up to the cursor.
 #[derive(PartialEq, Eq, Debug)]
-pub struct Typed {
+pub(crate) struct Typed {
     /// Words before the current one.
-    pub before: Vec<String>,
+    pub(crate) before: Vec<String>,
     /// Start of the current word, in bytes of the line.
-    pub start: usize,
+    pub(crate) start: usize,
     /// The current word so far, without quotes.
-    pub word: String,
+    pub(crate) word: String,
 }
 
 impl Typed {
     /// Parses a line up to the cursor. Returns `None` if the part before the current word is malformed.
-    pub fn new(line: &str) -> Option<Typed> {
+    pub(crate) fn new(line: &str) -> Option<Typed> {
         let (mut start, mut quote, mut escaped) = (0, None, false);
         for (at, c) in line.char_indices() {
             match (quote, c) {
@@ -44,7 +44,7 @@ impl Typed {
 }
 
 /// Quotes a word for use in a line, if it needs quotes.
-pub fn quoted(word: &str) -> String {
+pub(crate) fn quoted(word: &str) -> String {
     match shlex::try_quote(word) {
         Ok(quoted) => quoted.into_owned(),
         // A zero byte cannot be typed at all.

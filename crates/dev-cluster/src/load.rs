@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 /// Prefix of all keys of the traffic.
-pub const PREFIX: &str = "load/";
+pub(crate) const PREFIX: &str = "load/";
 const KEYS: u32 = 1000;
 const VALUE_BYTES: usize = 256;
 /// Number of concurrent requests of each kind.
@@ -32,7 +32,7 @@ const WINDOW: usize = 10;
 const HISTORY_MINUTES: usize = 10;
 
 /// Traffic that runs until this value is dropped.
-pub struct Load {
+pub(crate) struct Load {
     counts: Arc<Counts>,
     client: Client,
     tasks: JoinSet<()>,
@@ -51,7 +51,7 @@ struct Counts {
 
 impl Load {
     /// Starts the traffic. Must be called within a runtime.
-    pub fn start(client: Client) -> Load {
+    pub(crate) fn start(client: Client) -> Load {
         let counts = Arc::new(Counts::default());
         let mut tasks = JoinSet::new();
         for _ in 0..WORKERS {
@@ -74,7 +74,7 @@ impl Load {
     }
 
     /// Stops the traffic and deletes its keys.
-    pub async fn stop(mut self) -> rpc_client::Result<()> {
+    pub(crate) async fn stop(mut self) -> rpc_client::Result<()> {
         self.tasks.shutdown().await;
         let request = DeleteRangeRequest {
             key: PREFIX.into(),

@@ -26,7 +26,7 @@ const KEYS_MAX: i64 = 100;
 const KEYS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Reads and executes lines until the user exits.
-pub fn run(session: &mut Session) -> Result<(), String> {
+pub(crate) fn run(session: &mut Session) -> Result<(), String> {
     let failed = |error: ReadlineError| format!("cannot use the terminal: {error}");
     let config = Config::builder()
         .completion_type(CompletionType::List)

@@ -6,7 +6,7 @@ use rpc_client::Client;
 use rpc_client::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
 
 /// Prefix of all keys.
-pub const PREFIX: &str = "sample/";
+pub(crate) const PREFIX: &str = "sample/";
 /// Lifetime of the sessions, in seconds.
 const SESSION_TTL: i64 = 3600;
 
@@ -30,7 +30,7 @@ const VALUES: &[(&str, &str)] = &[
 ];
 
 /// Writes the keys, and returns a description of them.
-pub async fn write(client: &Client) -> rpc_client::Result<String> {
+pub(crate) async fn write(client: &Client) -> rpc_client::Result<String> {
     let put = |key: String, value: String, lease| {
         client.put(PutRequest {
             key: format!("{PREFIX}{key}").into(),

@@ -8,7 +8,7 @@ use crate::session::{CTL_NAMES, Outcome, Session};
 use std::io::BufRead;
 
 /// Executes lines until one fails or the input ends. Returns the exit code.
-pub fn run(session: &mut Session) -> Result<u8, String> {
+pub(crate) fn run(session: &mut Session) -> Result<u8, String> {
     let mut input = std::io::stdin().lock();
     let failed = |error| format!("cannot read the input: {error}");
     while let Some(line) = next_line(&mut input).map_err(failed)? {

@@ -18,15 +18,15 @@ use std::sync::Arc;
 use tokio::runtime::{Handle, Runtime};
 
 /// A built-in command of the prompt.
-pub struct Builtin {
+pub(crate) struct Builtin {
     /// Name of the command.
-    pub name: &'static str,
+    pub(crate) name: &'static str,
     usage: &'static str,
     about: &'static str,
 }
 
 /// The built-in commands of the prompt.
-pub const COMMANDS: &[Builtin] = &[
+pub(crate) const COMMANDS: &[Builtin] = &[
     builtin("status", "status", "Show the members and which of them leads"),
     builtin("kill", "kill N|leader", "Stop a member as a crash would"),
     builtin(
@@ -56,7 +56,7 @@ const fn builtin(name: &'static str, usage: &'static str, about: &'static str) -
 }
 
 /// Names of the client that can begin a line, as in a shell.
-pub const CTL_NAMES: &[&str] = &["quoratectl", "etcdctl"];
+pub(crate) const CTL_NAMES: &[&str] = &["quoratectl", "etcdctl"];
 
 /// Number of lines that `logs` shows, and the largest part of the file that it reads for them.
 const LOG_LINES: usize = 20;
@@ -66,7 +66,7 @@ const LOAD_IS_ON: &str = "Traffic: on, with keys below load/ (load shows its rat
 
 /// Result of a line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// The command has ended with this exit code.
     Done(u8),
     /// The user wants to exit.
@@ -74,7 +74,7 @@ pub enum Outcome {
 }
 
 /// A running cluster that executes commands.
-pub struct Session<'r> {
+pub(crate) struct Session<'r> {
     runtime: &'r Runtime,
     cluster: Arc<Cluster>,
     log: PathBuf,
@@ -83,7 +83,7 @@ pub struct Session<'r> {
 
 impl<'r> Session<'r> {
     /// Creates a session for a running cluster.
-    pub fn new(runtime: &'r Runtime, cluster: Arc<Cluster>, log: PathBuf) -> Session<'r> {
+    pub(crate) fn new(runtime: &'r Runtime, cluster: Arc<Cluster>, log: PathBuf) -> Session<'r> {
         Session {
             runtime,
             cluster,
@@ -93,22 +93,22 @@ impl<'r> Session<'r> {
     }
 
     /// Returns the runtime of this session.
-    pub fn runtime(&self) -> &Handle {
+    pub(crate) fn runtime(&self) -> &Handle {
         self.runtime.handle()
     }
 
     /// Returns a client for all members.
-    pub fn client(&self) -> Result<Client, String> {
+    pub(crate) fn client(&self) -> Result<Client, String> {
         self.runtime.block_on(self.cluster.client())
     }
 
     /// Returns the cluster, for completions.
-    pub fn cluster(&self) -> Arc<Cluster> {
+    pub(crate) fn cluster(&self) -> Arc<Cluster> {
         self.cluster.clone()
     }
 
     /// Prints an introduction for a user at a terminal. `sample` describes the sample data, if there is any.
-    pub fn print_introduction(&self, directory: &Directory, sample: Option<&str>) {
+    pub(crate) fn print_introduction(&self, directory: &Directory, sample: Option<&str>) {
         let data = match directory.is_kept() {
             true => "kept",
             false => "deleted at the end",
@@ -133,7 +133,7 @@ impl<'r> Session<'r> {
     }
 
     /// Executes one line. `input` is the standard input of the command; if `None`, it reads from the terminal.
-    pub fn execute(&mut self, line: &str, input: Option<String>) -> Outcome {
+    pub(crate) fn execute(&mut self, line: &str, input: Option<String>) -> Outcome {
         let mut words = match line::words(line) {
             Ok(words) => words,
             Err(error) => return fail(error),
@@ -194,7 +194,7 @@ impl<'r> Session<'r> {
     }
 
     /// Runs a program that can use and control the cluster. Returns its exit code.
-    pub fn run_program(&self, program: &[String]) -> Result<u8, String> {
+    pub(crate) fn run_program(&self, program: &[String]) -> Result<u8, String> {
         let socket = self.runtime.block_on(async { control::serve(self.cluster()) });
         let socket = socket.map_err(|error| format!("cannot listen for the program's commands: {error}"))?;
         let status = child::program(program, &self.cluster.endpoints(), &socket).status();
@@ -249,14 +249,14 @@ impl<'r> Session<'r> {
     }
 
     /// Writes the sample data, and returns a description of it.
-    pub fn write_sample(&self) -> Result<String, String> {
+    pub(crate) fn write_sample(&self) -> Result<String, String> {
         let client = self.client()?;
         let written = self.runtime.block_on(sample::write(&client));
         written.map_err(|error| format!("cannot write the sample data: {error}"))
     }
 
     /// Starts generated traffic.
-    pub fn start_load(&mut self) -> Result<(), String> {
+    pub(crate) fn start_load(&mut self) -> Result<(), String> {
         if self.load.is_none() {
             let client = self.client()?;
             let _runtime = self.runtime.enter();

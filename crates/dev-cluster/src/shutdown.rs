@@ -11,7 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
 /// Shutdown of the run. Happens once, on the main thread or in the task that handles signals.
-pub struct Shutdown {
+pub(crate) struct Shutdown {
     shared: Arc<Shared>,
     runtime: Handle,
 }
@@ -29,7 +29,7 @@ struct Shared {
 
 impl Shutdown {
     /// Installs handlers for the signals that end a process.
-    pub fn watch(runtime: &Runtime, directory: Directory) -> Result<Shutdown, String> {
+    pub(crate) fn watch(runtime: &Runtime, directory: Directory) -> Result<Shutdown, String> {
         let shared = Arc::new(Shared {
             directory,
             cluster: OnceLock::new(),
@@ -63,22 +63,22 @@ impl Shutdown {
     }
 
     /// Returns the data directory.
-    pub fn directory(&self) -> &Directory {
+    pub(crate) fn directory(&self) -> &Directory {
         &self.shared.directory
     }
 
     /// Sets the cluster to stop. Called once.
-    pub fn set_cluster(&self, cluster: &Arc<Cluster>) {
+    pub(crate) fn set_cluster(&self, cluster: &Arc<Cluster>) {
         _ = self.shared.cluster.set(cluster.clone());
     }
 
     /// Ignores Ctrl-C from now on, because it is meant for the process in the foreground.
-    pub fn ignore_interrupt(&self) {
+    pub(crate) fn ignore_interrupt(&self) {
         self.shared.ignores_interrupt.store(true, Ordering::Relaxed);
     }
 
     /// Shuts down. Does not return after a signal, because the task that handles it exits the process.
-    pub fn end(&self) {
+    pub(crate) fn end(&self) {
         self.runtime.block_on(async {
             self.shared.end().await;
             if self.shared.signalled.load(Ordering::SeqCst) {

@@ -24,11 +24,6 @@ impl Format {
             .find_map(|part| part.parse().ok())
     }
 
-    /// Returns the value of `--format`.
-    pub fn flag(self) -> String {
-        self.to_string().trim_start_matches('.').to_ascii_lowercase()
-    }
-
     /// Returns whether the format has lines of `name=value`. These three treat quotes and backslashes differently, so
     /// they are never told from their content.
     pub fn has_assignments(self) -> bool {

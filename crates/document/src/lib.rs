@@ -10,7 +10,6 @@ mod decode;
 mod diagnosis;
 mod env;
 mod format;
-#[doc(hidden)]
 pub mod json;
 mod lines;
 mod options;
@@ -21,16 +20,13 @@ mod sink;
 mod slips;
 mod toml;
 mod toml_events;
-#[doc(hidden)]
 pub mod yaml;
 mod yaml_aliases;
 mod yaml_directives;
 mod yaml_events;
 
 #[cfg(feature = "decode")]
-#[doc(hidden)]
 pub use decode::{decode, text};
-#[doc(hidden)]
 pub use {
     bugs::FileBug,
     diagnosis::{explain, syntax_error},

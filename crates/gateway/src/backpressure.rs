@@ -12,12 +12,12 @@ pub(crate) struct Backpressure {
 
 impl Backpressure {
     /// Returns whether the socket accepts no data at the moment.
-    pub fn is_blocked(&self) -> bool {
+    pub(crate) fn is_blocked(&self) -> bool {
         self.is_blocked.load(Ordering::Relaxed)
     }
 
     /// Resolves when the socket accepts data.
-    pub async fn released(&self) {
+    pub(crate) async fn released(&self) {
         while self.is_blocked.load(Ordering::Relaxed) {
             let released = self.released.notified();
             if self.is_blocked.load(Ordering::Acquire) {
@@ -27,7 +27,7 @@ impl Backpressure {
     }
 
     /// Sets whether the socket accepts no data.
-    pub fn set(&self, is_blocked: bool) {
+    pub(crate) fn set(&self, is_blocked: bool) {
         if self.is_blocked.load(Ordering::Relaxed) != is_blocked {
             self.is_blocked.store(is_blocked, Ordering::Release);
             self.released.notify_waiters();

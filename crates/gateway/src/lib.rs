@@ -99,10 +99,8 @@ pub use console::pb::MemberStatus;
 pub use error::Error;
 pub use http::content_encoding::encode_page;
 #[cfg(feature = "console")]
-#[doc(hidden)]
 pub use import::key_file::enable_import_previews;
 pub use json::requests as json_requests;
-#[doc(hidden)]
 pub use monitor::lone_member_warning;
 pub use options::{
     Backup, HealthSource, ObservationSource, Options, Resources, SnapshotWriter, StatusExchange,
@@ -111,7 +109,7 @@ pub use options::{
 pub use serve::serve;
 pub use serve_service::serve_service;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};
-pub use status::{rejected, status};
+pub use status::rejected;
 pub use telemetry::rejections::Rejections;
 pub use transport::content_type::is_call;
 pub use transport::preface_timeout::PrefaceTimeout;

@@ -125,7 +125,6 @@ pub type StatusSource = Box<dyn Fn() -> Option<MemberStatus> + Send + Sync>;
 pub type HealthSource = Box<dyn Fn() -> Option<MemberHealth> + Send + Sync>;
 
 /// Returns what a member has seen of its clients; `None` if it has stopped or is behind.
-#[doc(hidden)]
 pub type ObservationSource =
     Box<dyn Fn(ObservationsRequest) -> node::BoxFuture<Option<Observations>> + Send + Sync>;
 
@@ -146,7 +145,6 @@ pub trait StatusExchange: Send + Sync {
     fn serve_health(&self, _source: HealthSource) {}
 
     /// Returns what another member has seen of its clients, if it reports that.
-    #[doc(hidden)]
     fn fetch_observations(
         &self,
         _member: MemberId,
@@ -156,7 +154,6 @@ pub trait StatusExchange: Send + Sync {
     }
 
     /// Sets the source of this member's observations.
-    #[doc(hidden)]
     fn serve_observations(&self, _source: ObservationSource) {}
 
     /// Returns whether another member runs etcd.

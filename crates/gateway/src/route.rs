@@ -32,7 +32,7 @@ pub(crate) struct Router {
 }
 
 impl Router {
-    pub fn new(shared: Arc<Shared>, counters: Arc<Counters>) -> Router {
+    pub(crate) fn new(shared: Arc<Shared>, counters: Arc<Counters>) -> Router {
         Router {
             services: Arc::new(Services::new(&shared)),
             rpc_thread: Arc::new(RpcThread { shared, counters }),

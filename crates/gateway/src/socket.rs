@@ -195,7 +195,7 @@ fn enable_keepalive(stream: &TcpStream) -> rustix::io::Result<()> {
 
 impl Accepted {
     /// Returns the remote address, for the log.
-    pub fn from(&self) -> String {
+    pub(crate) fn from(&self) -> String {
         match self {
             Accepted::Tcp(_, from) => from.to_string(),
             Accepted::Unix(_) => "unix".to_owned(),
@@ -203,7 +203,7 @@ impl Accepted {
     }
 
     /// Returns the address that identifies the client; `None` for Unix sockets.
-    pub fn client(&self) -> Option<IpAddr> {
+    pub(crate) fn client(&self) -> Option<IpAddr> {
         match self {
             Accepted::Tcp(_, from) => Some(from.ip()),
             Accepted::Unix(_) => None,
@@ -211,7 +211,7 @@ impl Accepted {
     }
 
     /// Registers the socket with the runtime of the current thread.
-    pub fn into_socket(self) -> io::Result<Socket> {
+    pub(crate) fn into_socket(self) -> io::Result<Socket> {
         match self {
             Accepted::Tcp(stream, _) => TcpStream::from_std(stream).map(Socket::Tcp),
             Accepted::Unix(stream) => UnixStream::from_std(stream).map(Socket::Unix),
@@ -224,7 +224,7 @@ const TLS_HANDSHAKE: u8 = 0x16;
 
 impl Handshake {
     /// Performs the handshake, if there is one. Returns the connection and the result; `None` for plain text.
-    pub async fn perform(
+    pub(crate) async fn perform(
         self,
         socket: Socket,
         memory: &Arc<HandshakeMemory>,
@@ -272,9 +272,9 @@ async fn peek_unix(stream: &UnixStream) -> io::Result<Option<u8>> {
 /// Result of a TLS handshake.
 pub(crate) struct ClientCertificate {
     /// Common name of the verified client certificate.
-    pub name: Option<CertificateName>,
+    pub(crate) name: Option<CertificateName>,
     /// See [`TlsConnection::validity`].
-    pub validity: Option<RangeInclusive<i64>>,
+    pub(crate) validity: Option<RangeInclusive<i64>>,
 }
 
 macro_rules! each {

@@ -7,7 +7,7 @@ use tonic::Status;
 pub use api::status::rejected;
 
 /// Returns the gRPC status for an error. The messages are byte for byte etcd's: clients match on them.
-pub fn status(error: node::Error) -> Status {
+pub(crate) fn status(error: node::Error) -> Status {
     match error {
         node::Error::Rejected(rejection) => rejected(rejection),
         node::Error::QuotaExceeded(text) => Status::resource_exhausted(text),

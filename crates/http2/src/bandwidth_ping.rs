@@ -17,7 +17,7 @@ const DUE_BYTES: usize = 16 << 10;
 
 #[derive(Default)]
 pub(crate) struct BandwidthPing {
-    pub may_wait: bool,
+    pub(crate) may_wait: bool,
     is_waiting: bool,
     sent_bytes: usize,
 }

@@ -11,9 +11,9 @@ use crate::error::{Error, Reason};
 use std::time::{Duration, Instant};
 
 /// Price of a frame without progress.
-pub const FRAME: u32 = 1;
+pub(crate) const FRAME: u32 = 1;
 /// Price of a request that was begun in vain: its client has cancelled it, or has made an error.
-pub const REQUEST: u32 = 5;
+pub(crate) const REQUEST: u32 = 5;
 /// Earned by a response, and by a frame of data that the client has received. It may answer with two window updates and a
 /// ping.
 const PROGRESS: u32 = 8;
@@ -37,7 +37,7 @@ pub(crate) struct Budget {
 
 impl Budget {
     /// Creates the budget of a client that may have this many streams open.
-    pub fn new(streams: u32) -> Budget {
+    pub(crate) fn new(streams: u32) -> Budget {
         let streams = streams.min(STREAMS_MAX);
         Budget {
             left: SAVINGS_MAX,
@@ -48,7 +48,7 @@ impl Budget {
     }
 
     /// Counts a stream that the client has cancelled. Pays `price` for it if too many were.
-    pub fn cancel(&mut self, price: u32) -> Result<(), Error> {
+    pub(crate) fn cancel(&mut self, price: u32) -> Result<(), Error> {
         match self.cancellations.checked_sub(1) {
             Some(left) => {
                 self.cancellations = left;
@@ -59,7 +59,7 @@ impl Budget {
     }
 
     /// Pays for a frame. Fails if too many have come.
-    pub fn spend(&mut self, price: u32) -> Result<(), Error> {
+    pub(crate) fn spend(&mut self, price: u32) -> Result<(), Error> {
         match self.left.checked_sub(price) {
             Some(left) => {
                 self.left = left;
@@ -73,12 +73,12 @@ impl Budget {
     }
 
     /// Credits progress of the client.
-    pub fn earn(&mut self) {
+    pub(crate) fn earn(&mut self) {
         self.left = (self.left + PROGRESS).min(SAVINGS_MAX + PROGRESS * self.streams);
     }
 
     /// Credits the time since the last call.
-    pub fn advance(&mut self, now: Instant) {
+    pub(crate) fn advance(&mut self, now: Instant) {
         const STEP: Duration = Duration::from_millis(100);
         let credited = *self.credited.get_or_insert(now);
         let elapsed = now.saturating_duration_since(credited);

@@ -266,19 +266,16 @@ impl Connection {
 
     /// Lets the answers to grpc-go's bandwidth pings wait for more output. The caller limits the time, with
     /// [`answer_delayed_ping`](Self::answer_delayed_ping).
-    #[doc(hidden)]
     pub fn delay_bandwidth_pings(&mut self) {
         self.bandwidth_ping.may_wait = true;
     }
 
     /// Returns whether such an answer waits.
-    #[doc(hidden)]
     pub fn has_delayed_ping(&self) -> bool {
         self.bandwidth_ping.is_waiting()
     }
 
     /// Sends that answer.
-    #[doc(hidden)]
     pub fn answer_delayed_ping(&mut self) {
         self.bandwidth_ping.answer(&mut self.output);
     }

@@ -56,9 +56,9 @@ impl fmt::Display for Reason {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Error {
     /// Code in the GOAWAY frame.
-    pub reason: Reason,
+    pub(crate) reason: Reason,
     /// Description of the violation.
-    pub detail: &'static str,
+    pub(crate) detail: &'static str,
 }
 
 impl fmt::Display for Error {

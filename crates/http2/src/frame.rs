@@ -3,43 +3,43 @@
 /// First bytes of every HTTP/2 client.
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// Length of a frame header.
-pub const HEADER_LEN: usize = 9;
+pub(crate) const HEADER_LEN: usize = 9;
 /// Maximum payload in both directions: HTTP/2's default, which every client accepts.
-pub const PAYLOAD_MAX: usize = 16_384;
+pub(crate) const PAYLOAD_MAX: usize = 16_384;
 
-pub const DATA: u8 = 0;
-pub const HEADERS: u8 = 1;
-pub const PRIORITY: u8 = 2;
-pub const RST_STREAM: u8 = 3;
-pub const SETTINGS: u8 = 4;
-pub const PUSH_PROMISE: u8 = 5;
-pub const PING: u8 = 6;
-pub const GOAWAY: u8 = 7;
-pub const WINDOW_UPDATE: u8 = 8;
-pub const CONTINUATION: u8 = 9;
+pub(crate) const DATA: u8 = 0;
+pub(crate) const HEADERS: u8 = 1;
+pub(crate) const PRIORITY: u8 = 2;
+pub(crate) const RST_STREAM: u8 = 3;
+pub(crate) const SETTINGS: u8 = 4;
+pub(crate) const PUSH_PROMISE: u8 = 5;
+pub(crate) const PING: u8 = 6;
+pub(crate) const GOAWAY: u8 = 7;
+pub(crate) const WINDOW_UPDATE: u8 = 8;
+pub(crate) const CONTINUATION: u8 = 9;
 
 /// Flags of a frame. Their meaning depends on its type.
-pub mod flag {
-    pub const ACK: u8 = 0x01;
-    pub const END_STREAM: u8 = 0x01;
-    pub const END_HEADERS: u8 = 0x04;
-    pub const PADDED: u8 = 0x08;
-    pub const PRIORITY: u8 = 0x20;
+pub(crate) mod flag {
+    pub(crate) const ACK: u8 = 0x01;
+    pub(crate) const END_STREAM: u8 = 0x01;
+    pub(crate) const END_HEADERS: u8 = 0x04;
+    pub(crate) const PADDED: u8 = 0x08;
+    pub(crate) const PRIORITY: u8 = 0x20;
 }
 
 /// Numbers of the settings.
-pub mod setting {
-    pub const HEADER_TABLE_SIZE: u16 = 1;
-    pub const ENABLE_PUSH: u16 = 2;
-    pub const MAX_CONCURRENT_STREAMS: u16 = 3;
-    pub const INITIAL_WINDOW_SIZE: u16 = 4;
-    pub const MAX_FRAME_SIZE: u16 = 5;
-    pub const MAX_HEADER_LIST_SIZE: u16 = 6;
+pub(crate) mod setting {
+    pub(crate) const HEADER_TABLE_SIZE: u16 = 1;
+    pub(crate) const ENABLE_PUSH: u16 = 2;
+    pub(crate) const MAX_CONCURRENT_STREAMS: u16 = 3;
+    pub(crate) const INITIAL_WINDOW_SIZE: u16 = 4;
+    pub(crate) const MAX_FRAME_SIZE: u16 = 5;
+    pub(crate) const MAX_HEADER_LIST_SIZE: u16 = 6;
 }
 
 /// The first nine bytes of a frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct FrameHeader {
+pub(crate) struct FrameHeader {
     /// Length of the payload.
     pub len: usize,
     pub kind: u8,
@@ -49,7 +49,7 @@ pub struct FrameHeader {
 
 impl FrameHeader {
     /// Returns `None` if fewer than nine bytes have arrived.
-    pub fn parse(bytes: &[u8]) -> Option<FrameHeader> {
+    pub(crate) fn parse(bytes: &[u8]) -> Option<FrameHeader> {
         let [len @ .., kind, flags, a, b, c, d] = bytes.first_chunk::<HEADER_LEN>()?;
         Some(FrameHeader {
             len: u32::from_be_bytes([0, len[0], len[1], len[2]]) as usize,
@@ -59,13 +59,13 @@ impl FrameHeader {
         })
     }
 
-    pub fn has(&self, flag: u8) -> bool {
+    pub(crate) fn has(&self, flag: u8) -> bool {
         self.flags & flag != 0
     }
 }
 
 /// Returns the bytes of a frame header.
-pub fn header(kind: u8, flags: u8, stream: u32, len: usize) -> [u8; HEADER_LEN] {
+pub(crate) fn header(kind: u8, flags: u8, stream: u32, len: usize) -> [u8; HEADER_LEN] {
     debug_assert!(len <= PAYLOAD_MAX);
     let [_, l0, l1, l2] = (len as u32).to_be_bytes();
     let [s0, s1, s2, s3] = stream.to_be_bytes();
@@ -73,7 +73,7 @@ pub fn header(kind: u8, flags: u8, stream: u32, len: usize) -> [u8; HEADER_LEN] 
 }
 
 /// Reads a number of four bytes.
-pub fn number(bytes: &[u8]) -> Option<u32> {
+pub(crate) fn number(bytes: &[u8]) -> Option<u32> {
     bytes.first_chunk::<4>().map(|bytes| u32::from_be_bytes(*bytes))
 }
 

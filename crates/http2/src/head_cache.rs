@@ -32,7 +32,7 @@ struct Slot {
 
 impl HeadCache {
     /// Decodes a block, or finds the result of an equal one.
-    pub fn decode(
+    pub(crate) fn decode(
         &mut self,
         decoder: &mut Decoder,
         block: &[u8],

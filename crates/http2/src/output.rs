@@ -12,30 +12,30 @@ use std::io::IoSlice;
 #[derive(Default)]
 pub(crate) struct Output {
     /// All frames, except for the payloads in `shared`.
-    pub bytes: Vec<u8>,
+    pub(crate) bytes: Vec<u8>,
     /// Number of bytes in `bytes` that have been sent.
     sent: usize,
     /// Large payloads, which are sent without a copy. Each belongs after this position of `bytes`.
     shared: VecDeque<(usize, Bytes)>,
     /// Length of the payloads in `shared`.
     shared_len: usize,
-    pub encoder: Encoder,
+    pub(crate) encoder: Encoder,
 }
 
 impl Output {
     /// Returns the number of bytes that have not been sent.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.bytes.len() - self.sent + self.shared_len
     }
 
     /// Appends a payload without copying it. Its frame header must be in `bytes`.
-    pub fn share(&mut self, payload: Bytes) {
+    pub(crate) fn share(&mut self, payload: Bytes) {
         self.shared_len += payload.len();
         self.shared.push_back((self.bytes.len(), payload));
     }
 
     /// Returns unsent bytes from the front. They are empty only if there are none.
-    pub fn first(&self) -> &[u8] {
+    pub(crate) fn first(&self) -> &[u8] {
         match self.shared.front() {
             Some((position, payload)) if *position == self.sent => payload,
             Some((position, _)) => &self.bytes[self.sent..*position],
@@ -44,7 +44,7 @@ impl Output {
     }
 
     /// Fills `slices` with the next unsent bytes. Returns the number of slices.
-    pub fn unsent<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
+    pub(crate) fn unsent<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
         let mut start = self.sent;
         let mut free = slices.iter_mut();
         for (position, payload) in &self.shared {
@@ -68,7 +68,7 @@ impl Output {
     }
 
     /// Removes the first `len` unsent bytes.
-    pub fn consume(&mut self, mut len: usize) {
+    pub(crate) fn consume(&mut self, mut len: usize) {
         while len > 0 {
             let end = self
                 .shared
@@ -102,19 +102,19 @@ impl Output {
     }
 
     /// Appends a frame whose payload has a fixed length.
-    pub fn frame(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
+    pub(crate) fn frame(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
         self.bytes
             .extend_from_slice(&frame::header(kind, flags, stream, payload.len()));
         self.bytes.extend_from_slice(payload);
     }
 
     /// Appends WINDOW_UPDATE.
-    pub fn window_update(&mut self, stream: u32, increment: u32) {
+    pub(crate) fn window_update(&mut self, stream: u32, increment: u32) {
         self.frame(frame::WINDOW_UPDATE, 0, stream, &increment.to_be_bytes());
     }
 
     /// Appends a header block that `encode` writes.
-    pub fn headers(
+    pub(crate) fn headers(
         &mut self,
         stream: StreamId,
         is_end: bool,
@@ -147,7 +147,7 @@ impl Output {
     }
 
     /// Appends the trailers of a response.
-    pub fn trailers(&mut self, stream: StreamId, trailers: &HeaderMap) {
+    pub(crate) fn trailers(&mut self, stream: StreamId, trailers: &HeaderMap) {
         self.headers(stream, true, |encoder, block| {
             encode_map(encoder, block, trailers)
         });

@@ -22,7 +22,7 @@ pub(crate) struct PingPolicy {
 }
 
 impl PingPolicy {
-    pub fn new(interval_min: Option<Duration>) -> PingPolicy {
+    pub(crate) fn new(interval_min: Option<Duration>) -> PingPolicy {
         PingPolicy {
             interval_min,
             now: None,
@@ -33,17 +33,17 @@ impl PingPolicy {
     }
 
     /// Sets the time.
-    pub fn advance(&mut self, now: Instant) {
+    pub(crate) fn advance(&mut self, now: Instant) {
         self.now = Some(now);
     }
 
     /// Notes that headers or data have been sent. The next ping is then allowed, and earlier ones are forgotten.
-    pub fn sent(&mut self) {
+    pub(crate) fn sent(&mut self) {
         self.has_sent = true;
     }
 
     /// Checks a ping of the client. Fails after repeated violations.
-    pub fn received(&mut self) -> Result<(), Error> {
+    pub(crate) fn received(&mut self) -> Result<(), Error> {
         let (Some(interval_min), Some(now)) = (self.interval_min, self.now) else {
             return Ok(());
         };

@@ -27,20 +27,20 @@ impl std::fmt::Display for StreamId {
 /// State of an open stream. A stream ends when its response has been written.
 pub(crate) struct Stream {
     /// Head of a unary request whose message has not arrived. The application does not know this stream yet.
-    pub held: Option<Arc<Head>>,
+    pub(crate) held: Option<Arc<Head>>,
     /// Whether the client can send more data.
-    pub is_receiving: bool,
+    pub(crate) is_receiving: bool,
     /// Bytes of the body that are still to come, if the client has announced them.
-    pub content_left: Option<u64>,
+    pub(crate) content_left: Option<u64>,
     /// Bytes that the application has received and not released.
-    pub unreleased: u32,
+    pub(crate) unreleased: u32,
     /// Released bytes that the client does not know of.
-    pub released: u32,
+    pub(crate) released: u32,
     /// Bytes that the client accepts. Negative after it has reduced its windows.
-    pub window: i64,
+    pub(crate) window: i64,
     /// Whether the headers of the response have been written.
-    pub has_response: bool,
-    pub queue: Option<Box<Queue>>,
+    pub(crate) has_response: bool,
+    pub(crate) queue: Option<Box<Queue>>,
 }
 
 /// Response data that waits for a window, or for room in the output.
@@ -65,19 +65,19 @@ pub(crate) enum End {
 pub(crate) struct Streams(HashMap<StreamId, Stream, Seed>);
 
 impl Streams {
-    pub fn new() -> Streams {
+    pub(crate) fn new() -> Streams {
         Streams(HashMap::with_hasher(Seed::random()))
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
 
-    pub fn get_mut(&mut self, id: StreamId) -> Option<&mut Stream> {
+    pub(crate) fn get_mut(&mut self, id: StreamId) -> Option<&mut Stream> {
         self.0.get_mut(&id)
     }
 
-    pub fn insert(&mut self, id: StreamId, stream: Stream) {
+    pub(crate) fn insert(&mut self, id: StreamId, stream: Stream) {
         match self.0.entry(id) {
             // Cannot happen: numbers of streams only increase.
             Entry::Occupied(_) => debug_assert!(false, "stream exists"),
@@ -85,7 +85,7 @@ impl Streams {
         }
     }
 
-    pub fn remove(&mut self, id: StreamId) -> Option<Stream> {
+    pub(crate) fn remove(&mut self, id: StreamId) -> Option<Stream> {
         /// Larger tables are released once they are empty.
         const CAPACITY_KEPT: usize = 1024;
         let stream = self.0.remove(&id);
@@ -95,7 +95,7 @@ impl Streams {
         stream
     }
 
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = (StreamId, &mut Stream)> {
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (StreamId, &mut Stream)> {
         self.0.iter_mut().map(|(id, stream)| (*id, stream))
     }
 }

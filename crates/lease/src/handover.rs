@@ -50,7 +50,7 @@ pub(crate) struct Reign {
 impl Reign {
     /// Returns the time from which the TTL of a lease counts, if it is renewed at `now`.
     #[seeded_bug(HandoverBug::RenewalEndsGrace, return now)]
-    pub fn renewed_from(self, now: Nanos) -> Nanos {
+    pub(crate) fn renewed_from(self, now: Nanos) -> Nanos {
         now.max(self.grace_end)
     }
 }

@@ -14,31 +14,31 @@ pub(crate) fn key_bytes(key: &[u8]) -> usize {
 /// State of one lease. Kept small, because there may be millions.
 #[derive(Debug)]
 pub(crate) struct LeaseState {
-    pub ttl: i64,
-    pub remaining_ttl: i64,
+    pub(crate) ttl: i64,
+    pub(crate) remaining_ttl: i64,
     /// Expiry time; [`NEVER`] until the first call with a clock after the grant.
-    pub deadline: Nanos,
+    pub(crate) deadline: Nanos,
     /// Time of the current expiry timer. Never after `deadline`, except while an expired lease waits for its retry.
-    pub expiry_timer: Nanos,
+    pub(crate) expiry_timer: Nanos,
     /// Time of the current checkpoint timer.
-    pub checkpoint_timer: Nanos,
+    pub(crate) checkpoint_timer: Nanos,
     /// Longest time between two renewals that this member has seen as leader.
-    pub longest_pause: Nanos,
+    pub(crate) longest_pause: Nanos,
     /// Log index of the grant; 0 if the lease was loaded.
-    pub granted_at: u64,
+    pub(crate) granted_at: u64,
     /// This leader has proposed a checkpoint of the lease, which may not be applied yet.
-    pub is_proposed: bool,
+    pub(crate) is_proposed: bool,
     /// The lease is from before the promotion, and was not renewed since.
-    pub is_inherited: bool,
+    pub(crate) is_inherited: bool,
     #[expect(
         clippy::box_collection,
         reason = "eight bytes, not 48, for the many leases without keys"
     )]
-    pub keys: Option<Box<HashSet<Box<[u8]>>>>,
+    pub(crate) keys: Option<Box<HashSet<Box<[u8]>>>>,
 }
 
 impl LeaseState {
-    pub fn new(lease: &Lease) -> LeaseState {
+    pub(crate) fn new(lease: &Lease) -> LeaseState {
         LeaseState {
             ttl: lease.ttl,
             remaining_ttl: lease.remaining_ttl,
@@ -53,7 +53,7 @@ impl LeaseState {
         }
     }
 
-    pub fn lease(&self, id: LeaseId) -> Lease {
+    pub(crate) fn lease(&self, id: LeaseId) -> Lease {
         Lease {
             id,
             ttl: self.ttl,
@@ -62,7 +62,7 @@ impl LeaseState {
     }
 
     /// Returns the TTL in seconds that a new leader gives the lease.
-    pub fn restart_ttl(&self) -> i64 {
+    pub(crate) fn restart_ttl(&self) -> i64 {
         if self.remaining_ttl > 0 {
             self.remaining_ttl
         } else {
@@ -71,11 +71,11 @@ impl LeaseState {
     }
 
     /// Returns whether the primary has found the lease expired.
-    pub fn awaits_revocation(&self) -> bool {
+    pub(crate) fn awaits_revocation(&self) -> bool {
         self.expiry_timer > self.deadline
     }
 
-    pub fn remaining(&self, now: Nanos) -> Nanos {
+    pub(crate) fn remaining(&self, now: Nanos) -> Nanos {
         if self.deadline == NEVER {
             seconds(self.restart_ttl())
         } else {
@@ -84,12 +84,12 @@ impl LeaseState {
     }
 
     /// Returns the memory that this adds.
-    pub fn attach(&mut self, key: &[u8]) -> usize {
+    pub(crate) fn attach(&mut self, key: &[u8]) -> usize {
         let is_new = self.keys.get_or_insert_default().insert(key.into());
         usize::from(is_new) * key_bytes(key)
     }
 
-    pub fn sorted_keys(&self) -> Vec<Bytes> {
+    pub(crate) fn sorted_keys(&self) -> Vec<Bytes> {
         let keys = self.keys.iter().flat_map(|keys| keys.iter());
         let mut keys: Vec<Bytes> = keys.map(|key| Bytes::copy_from_slice(key)).collect();
         keys.sort_unstable();

@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 /// Number of leases from which a new leader spreads their deadlines.
-pub const SPREAD_FROM: usize = 1000;
+pub(crate) const SPREAD_FROM: usize = 1000;
 
 /// Maximum leases that expire within one second after deadlines are spread. Fewer than can be revoked in that time.
 pub const SPREAD_PER_SECOND: usize = 750;

@@ -16,5 +16,5 @@ pub use checkpoints::{CHECKPOINT_PREFIX, Checkpoint, CheckpointBug};
 pub use error::Error;
 pub use handover::{Handover, HandoverBug};
 pub use lease::{Lease, Renewal, TimeToLive};
-pub use lessor::{Lessor, Options, SPREAD_FROM, SPREAD_PER_SECOND};
+pub use lessor::{Lessor, Options, SPREAD_PER_SECOND};
 pub use ttl::{TTL_MAX, raise_ttl, ttl_min};

@@ -41,7 +41,6 @@
 
 mod attempt;
 
-#[doc(hidden)]
 pub use attempt::{Attempt, AttemptBug, Step};
 
 use bytes::Bytes;

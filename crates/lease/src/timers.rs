@@ -46,7 +46,7 @@ fn bucket(at: Nanos) -> Bucket {
 }
 
 impl TimerQueue {
-    pub fn set(&mut self, at: Nanos, id: LeaseId) {
+    pub(crate) fn set(&mut self, at: Nanos, id: LeaseId) {
         self.len += 1;
         if bucket(at) <= self.opened {
             self.soon.push(Reverse((at, id)));
@@ -56,7 +56,7 @@ impl TimerQueue {
     }
 
     /// Removes and returns the earliest entry if it is due.
-    pub fn pop_due(&mut self, now: Nanos) -> Option<(Nanos, LeaseId)> {
+    pub(crate) fn pop_due(&mut self, now: Nanos) -> Option<(Nanos, LeaseId)> {
         while let Some(next) = self.later.first_entry().filter(|next| *next.key() <= bucket(now)) {
             self.soon.extend(next.remove().into_iter().map(Reverse));
         }
@@ -67,7 +67,7 @@ impl TimerQueue {
     }
 
     /// Removes and returns the earliest entry if it is due soon, and no longer wanted.
-    pub fn pop_outdated(&mut self, is_outdated: impl FnOnce(Nanos, LeaseId) -> bool) -> Option<Timer> {
+    pub(crate) fn pop_outdated(&mut self, is_outdated: impl FnOnce(Nanos, LeaseId) -> bool) -> Option<Timer> {
         self.soon
             .peek()
             .filter(|Reverse((at, id))| is_outdated(*at, *id))?;
@@ -77,13 +77,13 @@ impl TimerQueue {
 
     /// Returns a time before which nothing is due. It is early by at most an eighth of a second, or more if the first
     /// entry is stale.
-    pub fn next(&self) -> Option<Nanos> {
+    pub(crate) fn next(&self) -> Option<Nanos> {
         let soon = self.soon.peek().map(|Reverse((at, _))| *at);
         soon.or_else(|| self.later.first_key_value().map(|(bucket, _)| bucket << 27))
     }
 
     /// Removes stale entries if they outnumber the leases. Amortized O(1) per lease.
-    pub fn compact(&mut self, leases: usize, is_current: impl Fn(Nanos, LeaseId) -> bool) {
+    pub(crate) fn compact(&mut self, leases: usize, is_current: impl Fn(Nanos, LeaseId) -> bool) {
         if self.len <= 2 * leases + 1024 {
             return;
         }
@@ -96,13 +96,13 @@ impl TimerQueue {
     }
 
     /// Iterates over all entries, including stale ones, in undefined order.
-    pub fn iter(&self) -> impl Iterator<Item = (Nanos, LeaseId)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Nanos, LeaseId)> {
         let soon = self.soon.iter().map(|Reverse(timer)| *timer);
         soon.chain(self.later.values().flatten().copied())
     }
 
     /// Returns the number of entries, including stale ones.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.len
     }
 }

@@ -28,16 +28,16 @@ use tokio::task::JoinHandle;
 const NO_RESTORE: &str = "cannot bootstrap the cluster from its backup";
 
 /// Connections from other members.
-pub type Incoming = BoxStream<'static, io::Result<IncomingConnection>>;
+pub(crate) type Incoming = BoxStream<'static, io::Result<IncomingConnection>>;
 
 /// The process of a member that is starting.
-pub struct Process<'a> {
+pub(crate) struct Process<'a> {
     config: &'a Config,
     open_store: StoreOpener,
     service: &'a ServiceManager,
-    pub connector: Arc<dyn Connector>,
+    pub(crate) connector: Arc<dyn Connector>,
     authenticator: Arc<OnceLock<Arc<Authenticator>>>,
-    pub enrollment: replica::Enrollment,
+    pub(crate) enrollment: replica::Enrollment,
     pub(crate) events: EventQueue,
     ports: Option<Ports>,
     /// Keeps the service manager from ending a long step.
@@ -51,7 +51,7 @@ struct Ports {
 }
 
 impl<'a> Process<'a> {
-    pub fn new(
+    pub(crate) fn new(
         config: &'a Config,
         open_store: StoreOpener,
         service: &'a ServiceManager,
@@ -90,7 +90,7 @@ impl<'a> Process<'a> {
     }
 
     /// Returns the listeners for clients and peers, after the start has opened them.
-    pub async fn into_ports(self) -> anyhow::Result<(ClientListeners, Incoming)> {
+    pub(crate) async fn into_ports(self) -> anyhow::Result<(ClientListeners, Incoming)> {
         let Ports { clients, peer_server } = self.ports.context("internal error: the ports are not open")?;
         drop(peer_server.0);
         Ok((clients, peer_server.1.await?))

@@ -17,10 +17,8 @@ mod sockets;
 mod traces;
 
 pub use cluster::discover;
-#[doc(hidden)]
-pub use cluster::founders::possible_members;
-#[doc(hidden)]
-pub use data::store::pending_conversion;
+pub(crate) use cluster::founders::possible_members;
+pub(crate) use data::store::pending_conversion;
 pub use embedded::{Config, Member, configure, configure_with, enable_import_previews};
 pub use node::StoreOpener;
 pub use process::{fd_budget, notify, occupancy, signal, system_memory};

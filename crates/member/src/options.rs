@@ -12,7 +12,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-pub fn start_settings(config: &Config) -> startup::Settings {
+pub(crate) fn start_settings(config: &Config) -> startup::Settings {
     let mut settings = startup::Settings::default();
     settings.name.clone_from(&config.name);
     settings.peer_urls = texts(&config.advertise_peer);
@@ -41,7 +41,7 @@ pub fn start_settings(config: &Config) -> startup::Settings {
 }
 
 /// Returns the options of the node, with the sizes that depend on this machine.
-pub fn node_options(config: &Config, occupancy: &Occupancy) -> node::Options {
+pub(crate) fn node_options(config: &Config, occupancy: &Occupancy) -> node::Options {
     let mut options = config.node.clone();
     options.raft.kept_segments = log_disk::KEPT_SEGMENTS;
     occupancy.adapt_log(&mut options.wal);
@@ -62,7 +62,7 @@ fn watcher_bytes_max(config: &Config) -> usize {
 }
 
 /// Returns the options of the gateway, without its resources.
-pub fn gateway_options(config: &Config) -> gateway::Options {
+pub(crate) fn gateway_options(config: &Config) -> gateway::Options {
     gateway::Options {
         client_memory_max: match config.client_memory_bytes {
             0 => system_memory::share_of_clients(1),
@@ -75,7 +75,7 @@ pub fn gateway_options(config: &Config) -> gateway::Options {
 }
 
 /// Returns the resources of the gateway that depend only on the settings. Reads the file that they name.
-pub fn gateway_resources(config: &Config) -> anyhow::Result<gateway::Resources> {
+pub(crate) fn gateway_resources(config: &Config) -> anyhow::Result<gateway::Resources> {
     let descriptors = config.console_descriptors.as_deref().map(read_descriptors);
     Ok(gateway::Resources {
         snapshot_writer: Some(Arc::new(snapshot)),
@@ -96,7 +96,7 @@ fn read_descriptors(file: &Path) -> anyhow::Result<gateway::Descriptors> {
 }
 
 /// Returns the names of the other members in `--initial-cluster`.
-pub fn listed_members(config: &Config) -> Vec<String> {
+pub(crate) fn listed_members(config: &Config) -> Vec<String> {
     let listed =
         state_machine::membership::InitialCluster::parse(&config.initial_cluster).unwrap_or_default();
     // A single entry is this member, whatever its name.

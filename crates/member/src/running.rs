@@ -36,13 +36,13 @@ use tokio::task::{JoinHandle, JoinSet};
 use tracing::{info, warn};
 
 /// Time for remaining connections and tasks to end when the process stops.
-pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The end of a member: the signal that it has received, `None` for any other orderly end, or an error.
 type Ended = anyhow::Result<Option<i32>>;
 
 /// The parts that depend only on the settings.
-pub struct Prepared {
+pub(crate) struct Prepared {
     open_store: StoreOpener,
     fd_budget: FdBudget,
     gateway: gateway::Resources,
@@ -53,7 +53,11 @@ pub struct Prepared {
 
 impl Prepared {
     /// Reads the files that the settings name.
-    pub fn new(config: &Config, open_store: StoreOpener, fd_budget: FdBudget) -> anyhow::Result<Prepared> {
+    pub(crate) fn new(
+        config: &Config,
+        open_store: StoreOpener,
+        fd_budget: FdBudget,
+    ) -> anyhow::Result<Prepared> {
         config.tracing.iter().try_for_each(TraceExport::check)?;
         let registry = metrics::registry(config)?;
         let backup = config
@@ -114,7 +118,7 @@ impl Prepared {
 }
 
 /// A member whose node runs.
-pub struct Running {
+pub(crate) struct Running {
     node: Handle,
     peers: Peers,
     started: Started,
@@ -139,7 +143,7 @@ type Server<T> = (oneshot::Sender<()>, JoinHandle<T>);
 
 impl Running {
     /// Starts the node, and serves the other members.
-    pub async fn start(
+    pub(crate) async fn start(
         config: &Config,
         prepared: Prepared,
         process: Process<'_>,
@@ -235,7 +239,7 @@ impl Running {
 
     /// Serves clients as soon as the member is part of its cluster, and completes when it must stop. `starting` is dropped
     /// when it serves.
-    pub async fn wait(
+    pub(crate) async fn wait(
         &mut self,
         config: &Config,
         host: &mut Host,
@@ -388,7 +392,13 @@ impl Running {
     }
 
     /// Stops all parts, in the reverse order of their start.
-    pub async fn stop(mut self, config: &Config, service: &ServiceManager, ended: &Ended, host: &Host) {
+    pub(crate) async fn stop(
+        mut self,
+        config: &Config,
+        service: &ServiceManager,
+        ended: &Ended,
+        host: &Host,
+    ) {
         info!(name = config.name, "closing etcd server");
         // After an error the member may start again, but systemd would end a process that has reported its stop.
         if ended.is_ok() {
@@ -493,7 +503,7 @@ async fn unsupported(
 }
 
 /// Returns the end of a member that the crate `startup` has stopped. As in etcd, a removal is not a failure.
-pub fn from_start_error(error: startup::Error) -> Ended {
+pub(crate) fn from_start_error(error: startup::Error) -> Ended {
     if error != startup::Error::Removed {
         return Err(error.into());
     }

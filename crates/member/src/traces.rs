@@ -11,16 +11,16 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 /// A running exporter.
-pub struct TraceExport {
+pub(crate) struct TraceExport {
     /// Receives the spans.
-    pub tracer: Arc<Tracer>,
+    pub(crate) tracer: Arc<Tracer>,
     stop: oneshot::Sender<()>,
     task: JoinHandle<()>,
 }
 
 impl TraceExport {
     /// Checks the settings. The export itself needs the ID of the member, which is known only after its data was imported.
-    pub fn check(settings: &Tracing) -> anyhow::Result<()> {
+    pub(crate) fn check(settings: &Tracing) -> anyhow::Result<()> {
         let options = telemetry::otlp::Options {
             address: settings.address.clone(),
             service_name: settings.service_name.clone(),
@@ -34,7 +34,11 @@ impl TraceExport {
     }
 
     /// Starts the export. Does not wait for the collector, which need not exist yet.
-    pub fn start(settings: &Tracing, member: MemberId, registry: &Registry) -> anyhow::Result<TraceExport> {
+    pub(crate) fn start(
+        settings: &Tracing,
+        member: MemberId,
+        registry: &Registry,
+    ) -> anyhow::Result<TraceExport> {
         let tracer = Arc::new(Tracer::new(settings.sampling_rate));
         let environment = Environment::of_process(Signal::Traces);
         for variable in environment.ignored() {
@@ -67,7 +71,7 @@ impl TraceExport {
     }
 
     /// Sends the last spans. Call it after the node has stopped.
-    pub async fn stop(self) {
+    pub(crate) async fn stop(self) {
         let _ = self.stop.send(());
         // A panic has been reported already.
         let _ = self.task.await;

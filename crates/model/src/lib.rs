@@ -13,7 +13,6 @@ mod member_event;
 mod rejection;
 mod response;
 mod revision;
-#[doc(hidden)]
 pub mod sentences;
 mod service;
 mod stored;
@@ -29,7 +28,6 @@ pub use change_tag::ChangeTag;
 pub use command::{Command, DecodeError, Request, RequestKind};
 pub use id::{ClusterId, LeaseId, LogIndex, MemberId, Term};
 pub use key_range::KeyRange;
-#[doc(hidden)]
 pub use member_event::{EventQueue, MemberEvent};
 pub use rejection::{Code, Rejection};
 pub use response::Response;

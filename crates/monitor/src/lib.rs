@@ -39,7 +39,6 @@ pub use {
     crate::recent::Audience,
     client_certificates::{CertificateUse, ClientCertificates},
     health::alone::lone_member_warning,
-    health::reports::redact,
     monitor::{Frontend, Monitor, Options, Peers},
     recording::{Recording, save_last_events},
     system::{disk, time_ms},

@@ -95,13 +95,11 @@ mod row_cache;
 mod store;
 mod write;
 
-#[doc(hidden)]
 pub use bugs::{DeletedKeysBug, HistoryGapBug};
 pub use bugs::{ImportBug, MvccBug};
 pub use change::{KeyChange, RevisionChanges};
 pub use compaction::purge::PurgeProgress;
 pub use compaction::retained::NeededRows;
-#[doc(hidden)]
 pub use compaction::search::CompactedSearch;
 pub use compaction::step::{FinishedCompaction, Progress};
 pub use counts::usage::{Usage, UsageChanges};

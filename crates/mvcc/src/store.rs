@@ -173,7 +173,7 @@ impl Store {
 impl Shared {
     /// Publishes sizes and compaction progress, so that readers need not wait for the lock, which is held during disk
     /// writes.
-    pub fn update_stats(&self, state: &WriterState) {
+    pub(crate) fn update_stats(&self, state: &WriterState) {
         self.allocated.store(state.meta.allocated, Ordering::Relaxed);
         self.row_cache_bytes
             .store(state.backend.cached_bytes() as u64, Ordering::Relaxed);
@@ -183,13 +183,13 @@ impl Shared {
             .store(state.compaction.finished.0, Ordering::Release);
     }
 
-    pub fn finished_compact_revision(&self) -> Revision {
+    pub(crate) fn finished_compact_revision(&self) -> Revision {
         Revision(self.finished_compact_revision.load(Ordering::Acquire))
     }
 }
 
 impl WriterState {
-    pub fn load(backend: Arc<dyn Backend>, options: Options) -> Result<(WriterState, View)> {
+    pub(crate) fn load(backend: Arc<dyn Backend>, options: Options) -> Result<(WriterState, View)> {
         crate::write::undo::roll_back(&*backend, options)?;
         StoreMeta::upgrade(&*backend)?;
         let snapshot = backend.snapshot()?;
@@ -235,7 +235,7 @@ impl WriterState {
     }
 
     /// Returns the pin of the views after a compaction step.
-    pub fn next_pin(&mut self) -> Arc<()> {
+    pub(crate) fn next_pin(&mut self) -> Arc<()> {
         self.older_views.retain(|pin| pin.strong_count() > 0);
         self.older_views
             .push(Arc::downgrade(&std::mem::take(&mut self.pin)));
@@ -243,7 +243,7 @@ impl WriterState {
     }
 
     /// Returns the accounted size of all stored versions.
-    pub fn in_use(&self) -> u64 {
+    pub(crate) fn in_use(&self) -> u64 {
         self.meta.written.saturating_sub(self.compaction.reclaimed)
     }
 }

@@ -9,7 +9,5 @@ pub mod tls;
 
 pub use accept::{accept, recover};
 #[cfg(unix)]
-#[doc(hidden)]
 pub use send_queue::SendQueue;
-#[doc(hidden)]
 pub use socket_memory::socket_memory;

@@ -27,7 +27,7 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
 support::seeded_bugs::declare! {
     /// Bugs that the tests of the gate must find.
-    pub enum CapabilityBug {
+    pub(crate) enum CapabilityBug {
         /// Learners are not asked.
         LearnersIgnored,
         /// A member that does not respond supports everything.
@@ -51,7 +51,7 @@ pub(crate) enum Capability {
 
 impl Capability {
     /// What this version supports.
-    pub const ALL: [Capability; 4] = [
+    pub(crate) const ALL: [Capability; 4] = [
         Capability::StoreFormat3,
         Capability::SiteChanges,
         Capability::Raise,
@@ -59,7 +59,7 @@ impl Capability {
     ];
 
     /// Returns the name in the peer protocol, which never changes.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Capability::StoreFormat3 => "store-format-3",
             Capability::SiteChanges => "site-changes",

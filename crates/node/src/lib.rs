@@ -100,19 +100,16 @@ mod state;
 mod store;
 mod tasks;
 
-#[doc(hidden)]
 pub use engine::effects::FullStoreBug;
 pub use error::{Error, Result};
 pub use handle::pending_calls::{CallResult, PendingCalls, ReadPermit};
 pub use handle::proposal::{EncodedRequest, Proposal};
 pub use handle::replacement::MemberReplacer;
 pub use handle::{Handle, WeakHandle};
-#[doc(hidden)]
 pub use jobs::job::WakeupBug;
 pub use keys::{CredentialsBug, KeyRead, Keys, NewestVersion};
 pub use lease::Handover as LeaseHandover;
 pub use leases::Leases;
-#[doc(hidden)]
 pub use leases::checkpoints::LongLeaseBug;
 pub use lifecycle::backlog::StopBug;
 pub use lifecycle::lost_writes::RecoveryBug;
@@ -125,7 +122,6 @@ pub use maintenance::integrity::{IntegrityBug, OverlapBug};
 pub use maintenance::requests::SnapshotSource;
 pub use members::Members;
 pub use members::changes::MemberChange;
-#[doc(hidden)]
 pub use members::pending_voters::PendingVoterBug;
 pub use members::sites::{GuestBug, SiteBug, SiteError};
 pub use options::environment::{Environment, SystemEnvironment};
@@ -139,14 +135,11 @@ pub use requests::caller::Caller;
 pub use requests::patience::Patience;
 pub use requests::stats::RequestStats;
 pub use requests::traces::with_span;
-#[doc(hidden)]
 pub use space::CompactionBug;
 pub use space::log_retention::DiskSpace;
 pub use space::quotas::{Quota, QuotaScope};
 pub use startup::data_dir::StoreOpener;
-#[doc(hidden)]
 pub use tasks::leader_calls::OneWayBug;
-#[doc(hidden)]
 pub use tasks::publish::ReadyBug;
 
 pub use mvcc::FORMAT as STORE_FORMAT;

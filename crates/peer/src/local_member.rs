@@ -37,7 +37,7 @@ pub struct Reports {
 impl LocalMember {
     /// Passes a request to the node. The sender can only act on a rejection, so a local fault is reported as a stop, after
     /// which it asks another member.
-    pub async fn ask<T, F>(&self, request: impl FnOnce(Handle) -> F) -> Result<T, Rejection>
+    pub(crate) async fn ask<T, F>(&self, request: impl FnOnce(Handle) -> F) -> Result<T, Rejection>
     where
         F: Future<Output = node::Result<T>>,
     {

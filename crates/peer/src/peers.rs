@@ -107,17 +107,17 @@ impl Peers {
     }
 
     /// Sets the handler for members that run etcd. Without one, their requests are rejected. Later calls have no effect.
-    pub fn attach_etcd(&self, protocol: Arc<dyn EtcdProtocol>) {
+    pub(crate) fn attach_etcd(&self, protocol: Arc<dyn EtcdProtocol>) {
         let _ = self.shared.etcd.set(protocol);
     }
 
     /// Restricts the transport to members of one founding. Call it before any member is added. Later calls have no effect.
-    pub fn attach_founding(&self, founding: Arc<dyn Founding>) {
+    pub(crate) fn attach_founding(&self, founding: Arc<dyn Founding>) {
         let _ = self.shared.founding.set(founding);
     }
 
     /// Returns whether this member waits for its founding, and therefore must not take part in raft.
-    pub fn is_new(&self) -> bool {
+    pub(crate) fn is_new(&self) -> bool {
         self.shared.stage() == Some(Stage::New)
     }
 
@@ -144,7 +144,7 @@ impl Peers {
     }
 
     /// Calls `remove` for each member that has named itself while the port was open, and has no proof. Never completes.
-    pub async fn find_strangers(
+    pub(crate) async fn find_strangers(
         &self,
         members: impl Fn() -> Vec<MemberId>,
         remove: impl Fn(MemberId),
@@ -160,7 +160,7 @@ impl Peers {
     }
 
     /// Returns the members that cannot prove who they are, if that keeps the port open.
-    pub fn members_without_proof(&self) -> Vec<MemberId> {
+    pub(crate) fn members_without_proof(&self) -> Vec<MemberId> {
         let authenticator = self.shared.authenticator.as_ref();
         authenticator
             .map(|it| it.members_without_key())
@@ -190,21 +190,21 @@ impl Peers {
     }
 
     /// Returns whether the member has opened a stream to this one.
-    pub fn is_called_by(&self, id: MemberId) -> bool {
+    pub(crate) fn is_called_by(&self, id: MemberId) -> bool {
         self.shared
             .peer(id)
             .is_some_and(|peer| peer.routes.has_reverse_stream())
     }
 
     /// Completes when [`Peers::connected_for`] has no result.
-    pub async fn disconnected(&self, id: MemberId) {
+    pub(crate) async fn disconnected(&self, id: MemberId) {
         if let Some(peer) = self.shared.peer(id) {
             peer.routes.disconnected().await;
         }
     }
 
     /// Subscribes to new connections to other members.
-    pub fn connections(&self) -> watch::Receiver<()> {
+    pub(crate) fn connections(&self) -> watch::Receiver<()> {
         self.shared.connections.subscribe()
     }
 

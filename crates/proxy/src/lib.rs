@@ -22,8 +22,8 @@ mod upstream;
 pub mod watch_hub;
 mod watches;
 
-pub use proxy::{Connections, Options, Proxy};
+pub(crate) use proxy::{Connections, Options, Proxy};
 pub use range_cache::RangeCache;
-pub use serve::{Content, Listener, Resources, serve, serve_all};
-pub use services::members::Registration;
+pub(crate) use serve::{Content, Listener, Resources, serve_all};
+pub(crate) use services::members::Registration;
 pub use watch_hub::WatchHub;

@@ -13,23 +13,23 @@ use rpc_client::kv::prefix_end;
 
 /// The prefix. Empty without a namespace; the methods then change nothing.
 #[derive(Clone, Debug, Default)]
-pub struct Namespace(Bytes);
+pub(crate) struct Namespace(Bytes);
 
 type Result = std::result::Result<(), Rejection>;
 
 impl Namespace {
     /// Creates a namespace.
-    pub fn new(prefix: &str) -> Namespace {
+    pub(crate) fn new(prefix: &str) -> Namespace {
         Namespace(Bytes::copy_from_slice(prefix.as_bytes()))
     }
 
     /// Returns whether keys remain unchanged.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Adds the prefix to a key.
-    pub fn add(&self, key: &[u8]) -> Bytes {
+    pub(crate) fn add(&self, key: &[u8]) -> Bytes {
         let mut full = BytesMut::with_capacity(self.0.len() + key.len());
         full.put_slice(&self.0);
         full.put_slice(key);
@@ -37,27 +37,27 @@ impl Namespace {
     }
 
     /// Adds the prefix to the request for a range.
-    pub fn range(&self, request: &mut RangeRequest) -> Result {
+    pub(crate) fn range(&self, request: &mut RangeRequest) -> Result {
         self.interval(&mut request.key, &mut request.range_end)
     }
 
     /// Adds the prefix to a key that must not be empty.
-    pub fn key(&self, key: &mut Bytes) -> Result {
+    pub(crate) fn key(&self, key: &mut Bytes) -> Result {
         self.interval(key, &mut Bytes::new())
     }
 
     /// Adds the prefix to the request for a put.
-    pub fn put(&self, request: &mut PutRequest) -> Result {
+    pub(crate) fn put(&self, request: &mut PutRequest) -> Result {
         self.key(&mut request.key)
     }
 
     /// Adds the prefix to the request for a deletion.
-    pub fn delete(&self, request: &mut DeleteRangeRequest) -> Result {
+    pub(crate) fn delete(&self, request: &mut DeleteRangeRequest) -> Result {
         self.interval(&mut request.key, &mut request.range_end)
     }
 
     /// Adds the prefix to all keys of a transaction.
-    pub fn txn(&self, request: &mut TxnRequest) -> Result {
+    pub(crate) fn txn(&self, request: &mut TxnRequest) -> Result {
         if self.is_empty() {
             return Ok(());
         }
@@ -71,14 +71,14 @@ impl Namespace {
     }
 
     /// Adds the prefix to the request for a watch. An empty key stands for the lowest one.
-    pub fn watch(&self, request: &mut WatchCreateRequest) {
+    pub(crate) fn watch(&self, request: &mut WatchCreateRequest) {
         if !self.is_empty() {
             self.add_interval(&mut request.key, &mut request.range_end);
         }
     }
 
     /// Removes the prefix from the keys of a transaction's responses.
-    pub fn strip_responses(&self, responses: &mut [ResponseOp]) {
+    pub(crate) fn strip_responses(&self, responses: &mut [ResponseOp]) {
         if self.is_empty() {
             return;
         }
@@ -94,14 +94,14 @@ impl Namespace {
     }
 
     /// Removes the prefix from encoded key-values.
-    pub fn strip_all(&self, kvs: &mut [Bytes]) {
+    pub(crate) fn strip_all(&self, kvs: &mut [Bytes]) {
         for kv in kvs {
             self.strip(kv);
         }
     }
 
     /// Removes the prefix from an encoded key-value. Ignores an empty one.
-    pub fn strip(&self, kv: &mut Bytes) {
+    pub(crate) fn strip(&self, kv: &mut Bytes) {
         if self.is_empty() || kv.is_empty() {
             return;
         }
@@ -112,7 +112,7 @@ impl Namespace {
     }
 
     /// Removes the prefix from encoded events.
-    pub fn strip_events(&self, events: &mut [Bytes]) {
+    pub(crate) fn strip_events(&self, events: &mut [Bytes]) {
         if self.is_empty() {
             return;
         }
@@ -126,12 +126,12 @@ impl Namespace {
     }
 
     /// Removes the prefix from a key, or from the name of a lock or election.
-    pub fn strip_name(&self, name: &mut Bytes) {
+    pub(crate) fn strip_name(&self, name: &mut Bytes) {
         *name = self.strip_key(name).unwrap_or_default();
     }
 
     /// Returns a key without the prefix; `None` if it is not in the namespace.
-    pub fn strip_key(&self, key: &Bytes) -> Option<Bytes> {
+    pub(crate) fn strip_key(&self, key: &Bytes) -> Option<Bytes> {
         key.starts_with(&self.0).then(|| key.slice(self.0.len()..))
     }
 

@@ -22,7 +22,12 @@ const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
 const METRICS_TYPE: &str = "text/plain; version=0.0.4";
 
 /// Handles a request that is not a gRPC call.
-pub async fn respond(proxy: &Arc<Proxy>, method: Method, uri: Uri, headers: HeaderMap) -> Response<Body> {
+pub(crate) async fn respond(
+    proxy: &Arc<Proxy>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response<Body> {
     let path = uri.path();
     // Health checks of load balancers.
     if method == Method::OPTIONS && path == "*" {

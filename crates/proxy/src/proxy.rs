@@ -15,38 +15,38 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Settings of a proxy.
-pub struct Options {
+pub(crate) struct Options {
     /// The cluster: endpoints, TLS, limits and pings.
-    pub cluster: rpc_client::Options,
+    pub(crate) cluster: rpc_client::Options,
     /// Time between updates of the endpoints from the cluster's member list; zero to keep them.
-    pub sync_interval: Duration,
+    pub(crate) sync_interval: Duration,
     /// Prefix for all keys.
-    pub namespace: String,
+    pub(crate) namespace: String,
     /// Member list that clients see.
-    pub registration: Registration,
+    pub(crate) registration: Registration,
     /// Limits and pings of client connections.
-    pub connections: Connections,
+    pub(crate) connections: Connections,
     /// Log every call.
-    pub log_calls: bool,
+    pub(crate) log_calls: bool,
     /// Repeat serializable reads at other members until the revision is not older than before.
-    pub ordered_reads: bool,
+    pub(crate) ordered_reads: bool,
     /// Metrics of the process, for `/proxy/metrics`.
-    pub registry: Registry,
+    pub(crate) registry: Registry,
 }
 
 /// Limits and pings of client connections.
 #[derive(Clone, Copy, Debug)]
-pub struct Connections {
+pub(crate) struct Connections {
     /// Concurrent calls of one connection.
-    pub streams_max: u32,
+    pub(crate) streams_max: u32,
     /// Idle time before a ping; zero for no pings.
-    pub ping_interval: Duration,
+    pub(crate) ping_interval: Duration,
     /// Time for the response to a ping.
-    pub ping_timeout: Duration,
+    pub(crate) ping_timeout: Duration,
 }
 
 /// Shared state.
-pub struct Proxy {
+pub(crate) struct Proxy {
     pub(crate) upstream: Arc<Upstream>,
     pub(crate) namespace: Namespace,
     pub(crate) registration: Registration,
@@ -66,8 +66,8 @@ pub struct Proxy {
 
 /// Metrics with the names of etcd's proxy.
 pub(crate) struct Metrics {
-    pub cache_hits: IntGauge,
-    pub cache_misses: IntGauge,
+    pub(crate) cache_hits: IntGauge,
+    pub(crate) cache_misses: IntGauge,
     cache_keys: IntGauge,
     coalesced_watchers: IntGauge,
     coalesced_events: IntCounter,
@@ -75,7 +75,7 @@ pub(crate) struct Metrics {
 
 impl Proxy {
     /// Prepares a proxy. Connects to nothing. The error names the invalid endpoint or certificate.
-    pub fn new(options: Options) -> Result<Arc<Proxy>, String> {
+    pub(crate) fn new(options: Options) -> Result<Arc<Proxy>, String> {
         fn text(error: impl Display) -> String {
             error.to_string()
         }
@@ -101,7 +101,7 @@ impl Proxy {
     }
 
     /// Starts the background tasks: registration, and updates of the endpoints. Needs a runtime.
-    pub fn start(self: &Arc<Self>) {
+    pub(crate) fn start(self: &Arc<Self>) {
         if !self.registration.prefix.is_empty() {
             tokio::spawn(crate::services::members::register(self.clone()));
             tokio::spawn(crate::services::members::follow(self.clone()));

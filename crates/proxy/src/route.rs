@@ -16,7 +16,7 @@ use tonic::body::Body;
 use tracing::info;
 
 /// Handles a gRPC call, counts it, and logs it if the options ask for it.
-pub async fn call(proxy: Arc<Proxy>, request: Request<Body>) -> Response<Body> {
+pub(crate) async fn call(proxy: Arc<Proxy>, request: Request<Body>) -> Response<Body> {
     if proxy.log_calls {
         info!(method = request.uri().path(), "received a gRPC call");
     }

@@ -18,7 +18,7 @@ const RPC_THREADS_MAX: usize = 16;
 
 /// Requests that a listener serves.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Content {
+pub(crate) enum Content {
     /// gRPC calls and pages.
     All,
     /// Metrics and health only.
@@ -26,11 +26,11 @@ pub enum Content {
 }
 
 /// A socket on which clients connect.
-pub struct Listener(gateway::Listener);
+pub(crate) struct Listener(gateway::Listener);
 
 impl Listener {
     /// Creates a listener, with TLS if its settings are given.
-    pub fn new(socket: TcpListener, tls: Option<Arc<net::tls::Server>>, content: Content) -> Listener {
+    pub(crate) fn new(socket: TcpListener, tls: Option<Arc<net::tls::Server>>, content: Content) -> Listener {
         let protocols = match content {
             Content::All => AllowedProtocols::All,
             Content::Pages => AllowedProtocols::Metrics,
@@ -45,25 +45,19 @@ impl Listener {
 /// Resources that all clients of a proxy share.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
-pub struct Resources {
+pub(crate) struct Resources {
     /// Memory in bytes that clients can make the proxy hold: requests, responses and watches.
-    pub memory_max: usize,
+    pub(crate) memory_max: usize,
     /// Number of connections. Further ones wait until another closes.
-    pub connections_max: usize,
-}
-
-impl Default for Resources {
-    fn default() -> Resources {
-        let member = gateway::Options::default();
-        Resources {
-            memory_max: member.client_memory_max,
-            connections_max: member.connections_max,
-        }
-    }
+    pub(crate) connections_max: usize,
 }
 
 /// Serves listeners until the future is dropped. Fails if its threads cannot start.
-pub async fn serve_all(proxy: Arc<Proxy>, listeners: Vec<Listener>, resources: Resources) -> io::Result<()> {
+pub(crate) async fn serve_all(
+    proxy: Arc<Proxy>,
+    listeners: Vec<Listener>,
+    resources: Resources,
+) -> io::Result<()> {
     let connections = proxy.connections;
     let mut options = gateway::Options {
         // Unlike a member, the proxy has no other work for the processors.
@@ -97,20 +91,6 @@ pub async fn serve_all(proxy: Arc<Proxy>, listeners: Vec<Listener>, resources: R
     let listeners = listeners.into_iter().map(|listener| listener.0).collect();
     let served = gateway::serve_service(options, listeners, service, std::future::pending()).await;
     served.map_err(io::Error::other)
-}
-
-/// Serves one listener with resources of its own. Never returns.
-pub async fn serve(
-    proxy: Arc<Proxy>,
-    listener: TcpListener,
-    tls: Option<Arc<net::tls::Server>>,
-    content: Content,
-) -> Infallible {
-    let listeners = vec![Listener::new(listener, tls, content)];
-    if let Err(error) = serve_all(proxy, listeners, Resources::default()).await {
-        tracing::error!(%error, "cannot serve clients; the listener is closed");
-    }
-    std::future::pending().await
 }
 
 fn is_call(request: &Request<Body>) -> bool {

@@ -6,7 +6,7 @@ use http::{Request, Response};
 use model::Rejection;
 use model::pb::etcdserverpb::ResponseHeader;
 use rand::seq::SliceRandom;
-pub use rpc_client::Retry;
+pub(crate) use rpc_client::Retry;
 use rpc_client::{ChannelPool, Client, Failover, Link, Options, PooledChannel};
 use std::error::Error;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use tower::ServiceExt;
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The cluster. All requests go to one member until that fails, so that a client reads its own writes from it.
-pub struct Upstream {
+pub(crate) struct Upstream {
     options: Options,
     failover: Failover<Member>,
     /// See [`Upstream::newest_revision`].
@@ -30,7 +30,7 @@ pub struct Upstream {
 
 /// Kind of a call that stays open. Each kind has connections of its own, so that short calls never wait behind it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Lane {
+pub(crate) enum Lane {
     /// Watches and waits for locks. The proxy receives their responses at once.
     Waiting,
     /// Streams of small messages that flow as fast as their client reads, such as keep-alives.
@@ -41,12 +41,12 @@ pub enum Lane {
 
 impl Lane {
     /// Returns a channel to a member with room for a call.
-    pub async fn acquire(self, connection: &Connection) -> Result<PooledChannel, Status> {
+    pub(crate) async fn acquire(self, connection: &Connection) -> Result<PooledChannel, Status> {
         connection.data().pools[self as usize].acquire(connection).await
     }
 
     /// Returns the bytes that a member may send for one call before the proxy has read them.
-    pub fn window(self) -> u32 {
+    pub(crate) fn window(self) -> u32 {
         match self {
             Lane::Waiting => 2 << 20,
             Lane::Relayed => 64 << 10,
@@ -67,7 +67,7 @@ impl Lane {
 }
 
 /// The proxy's own state for one member.
-pub struct Member {
+pub(crate) struct Member {
     /// Connections for calls that stay open, indexed by [`Lane`].
     pools: [ChannelPool; 3],
     liveness: Liveness,
@@ -84,11 +84,11 @@ impl Member {
 }
 
 /// The connections to a member.
-pub type Connection = Arc<Link<Member>>;
+pub(crate) type Connection = Arc<Link<Member>>;
 
 impl Upstream {
     /// Prepares the connections. They are opened by the first request.
-    pub fn new(options: Options) -> Result<Upstream, rpc_client::Error> {
+    pub(crate) fn new(options: Options) -> Result<Upstream, rpc_client::Error> {
         let mut addresses = options.endpoints.clone();
         // Proxies with the same flags distribute themselves over the members.
         addresses.shuffle(&mut rand::rng());
@@ -100,13 +100,13 @@ impl Upstream {
     }
 
     /// Replaces the endpoints. Connections to those that remain are kept. Returns whether anything changed.
-    pub fn set_endpoints(&self, addresses: &[String]) -> Result<bool, rpc_client::Error> {
+    pub(crate) fn set_endpoints(&self, addresses: &[String]) -> Result<bool, rpc_client::Error> {
         let member = |address: &str| Member::new(address, &self.options);
         self.failover.set_addresses(addresses, &self.options, member)
     }
 
     /// Returns a client with connections of its own, for requests of the proxy itself.
-    pub async fn client(&self) -> Result<Client, rpc_client::Error> {
+    pub(crate) async fn client(&self) -> Result<Client, rpc_client::Error> {
         let options = Options {
             endpoints: self.failover.addresses(),
             ..self.options.clone()
@@ -120,12 +120,12 @@ impl Upstream {
     }
 
     /// Returns the newest revision that a client has received in a response for keys; 0 before the first one.
-    pub fn newest_revision(&self) -> i64 {
+    pub(crate) fn newest_revision(&self) -> i64 {
         self.newest.load(Ordering::Acquire)
     }
 
     /// Records the revision of a response for keys. Call before the client receives it.
-    pub fn record_revision(&self, header: Option<&ResponseHeader>) {
+    pub(crate) fn record_revision(&self, header: Option<&ResponseHeader>) {
         let revision = header.map_or(0, |header| header.revision);
         // Most reads do not change it, and need not take the cache line from other threads.
         if revision > self.newest_revision() {
@@ -134,17 +134,17 @@ impl Upstream {
     }
 
     /// Returns the options of the connections.
-    pub fn options(&self) -> &Options {
+    pub(crate) fn options(&self) -> &Options {
         &self.options
     }
 
     /// Returns the members, and the choice among them.
-    pub fn failover(&self) -> &Failover<Member> {
+    pub(crate) fn failover(&self) -> &Failover<Member> {
         &self.failover
     }
 
     /// Sends a request. Repeats it at other endpoints where that is safe.
-    pub async fn call<T, F>(&self, retry: Retry, call: impl Fn(Channel) -> F) -> Result<T, Status>
+    pub(crate) async fn call<T, F>(&self, retry: Retry, call: impl Fn(Channel) -> F) -> Result<T, Status>
     where
         F: Future<Output = Result<T, Status>>,
     {
@@ -153,7 +153,11 @@ impl Upstream {
     }
 
     /// Like [`Upstream::call`], for calls that choose their channel.
-    pub async fn call_with<T, F>(&self, retry: Retry, call: impl Fn(Connection) -> F) -> Result<T, Status>
+    pub(crate) async fn call_with<T, F>(
+        &self,
+        retry: Retry,
+        call: impl Fn(Connection) -> F,
+    ) -> Result<T, Status>
     where
         F: Future<Output = Result<T, Status>>,
     {
@@ -187,7 +191,7 @@ impl Upstream {
 
 /// Sends a request. Returns the status as an error if the member cannot serve any request, so that the next one goes to
 /// another member.
-pub async fn send(channel: Channel, request: Request<Body>) -> Result<Response<Body>, Status> {
+pub(crate) async fn send(channel: Channel, request: Request<Body>) -> Result<Response<Body>, Status> {
     let response = channel.oneshot(request).await;
     let response = response.map_err(|error| Status::from_error(Box::new(error)))?;
     match Status::from_header_map(response.headers()) {
@@ -197,7 +201,7 @@ pub async fn send(channel: Channel, request: Request<Body>) -> Result<Response<B
 }
 
 /// Returns the status that other clients report for a broken connection. Leaves the status of a member unchanged.
-pub fn connection_failure(status: Status) -> Status {
+pub(crate) fn connection_failure(status: Status) -> Status {
     if status.source().is_none() {
         return status;
     }

@@ -114,7 +114,6 @@ pub use error::{
 };
 pub use handle::Handle;
 pub use health::{DEFAULT_LEADER_PRIORITY, HandoverReason, Health};
-#[doc(hidden)]
 pub use observer::Notice;
 pub use observer::{EntryRange, LeaderChange, LogWrite, Observer};
 pub use options::{Bootstrap, Member, Options, Tuning};

@@ -35,6 +35,7 @@ impl Moment {
     }
 
     /// Assumes that the machine has not been suspended since `instant`.
+    #[cfg(test)]
     pub(crate) fn at(instant: Instant) -> Moment {
         Moment {
             instant,

@@ -24,7 +24,6 @@ pub use crate::lease::KeepAlive;
 pub use crate::lease::waiter::Lapse;
 pub use crate::transport::tls::tls_config;
 pub use call::{Client, outlast_outage};
-#[doc(hidden)]
 pub use connection_failure::ConnectionFailure;
 pub use error::{Error, Result, Unreachable};
 pub use options::{Endpoint, Options, Tls};
@@ -33,15 +32,16 @@ pub use recipes::mutex::Mutex;
 pub use recipes::session::Session;
 pub use transport::connection::open_channel;
 pub use transport::failover::{Failover, Retry};
-pub use transport::failure::{is_leaderless, is_resumable, is_unprocessed};
-pub use transport::http1::{http_request, metrics};
+#[cfg(test)]
+pub(crate) use transport::failure::is_unprocessed;
+pub use transport::failure::{is_leaderless, is_resumable};
+pub(crate) use transport::http1::http_request;
+pub use transport::http1::metrics;
 pub use transport::link::Link;
 pub use transport::pool::{ChannelPool, PooledChannel};
 pub use watch::Watcher;
 pub use watch::progress::ProgressCheck;
-#[doc(hidden)]
 pub use {clock::Moment, retries::Lane, transport::link::Route, watch::queue::Notice};
-#[doc(hidden)]
 pub use {recipes::queue::Holder, watch::continuity::Continuity};
 
 /// Descriptors of all messages, as a serialized `FileDescriptorSet`.

@@ -126,14 +126,14 @@ pub struct Tls {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Endpoint {
     /// `host:port` or a path.
-    pub address: Address,
+    pub(crate) address: Address,
     /// Whether to use TLS. `None` if the endpoint has no scheme.
-    pub tls: Option<bool>,
+    pub(crate) tls: Option<bool>,
 }
 
 /// Address of a server.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Address {
+pub(crate) enum Address {
     /// `host:port`.
     Tcp(String),
     /// Path of a socket.

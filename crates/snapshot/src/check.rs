@@ -14,7 +14,6 @@ impl BboltReader {
 
     /// Like [`BboltReader::check_with_progress`], for a database that is restored next. The restore checks the rows of
     /// the bucket `key`.
-    #[doc(hidden)]
     pub fn check_before_restore(&self, progress: Progress) -> Result<Vec<String>> {
         self.observed(progress)?.check_without_rows_of(Some(b"key"))
     }

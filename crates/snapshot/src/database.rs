@@ -40,10 +40,10 @@ pub struct BboltReader {
 /// Contents of a meta page. Of the first two pages, the valid one with the higher transaction id is used.
 #[derive(Clone, Copy)]
 pub(crate) struct Meta {
-    pub root: u64,
-    pub free_list: Option<u64>,
+    pub(crate) root: u64,
+    pub(crate) free_list: Option<u64>,
     /// Number of pages in the file.
-    pub pages: u64,
+    pub(crate) pages: u64,
     transaction: u64,
 }
 
@@ -259,9 +259,9 @@ pub struct Rows<'a> {
 }
 
 pub(crate) struct Row<'a> {
-    pub is_bucket: bool,
-    pub key: &'a [u8],
-    pub value: &'a [u8],
+    pub(crate) is_bucket: bool,
+    pub(crate) key: &'a [u8],
+    pub(crate) value: &'a [u8],
 }
 
 impl<'a> Rows<'a> {

@@ -22,22 +22,22 @@ pub(crate) struct Page {
 /// An element of a leaf page.
 #[derive(Clone, Copy)]
 pub(crate) struct Element<'a> {
-    pub is_bucket: bool,
-    pub key: &'a [u8],
-    pub value: &'a [u8],
+    pub(crate) is_bucket: bool,
+    pub(crate) key: &'a [u8],
+    pub(crate) value: &'a [u8],
 }
 
 /// Header of a page.
 #[derive(Clone, Copy)]
 pub(crate) struct Header {
-    pub id: u64,
-    pub flags: u16,
-    pub count: u16,
-    pub overflow: u32,
+    pub(crate) id: u64,
+    pub(crate) flags: u16,
+    pub(crate) count: u16,
+    pub(crate) overflow: u32,
 }
 
 impl Header {
-    pub fn parse(bytes: &[u8]) -> Option<Header> {
+    pub(crate) fn parse(bytes: &[u8]) -> Option<Header> {
         Some(Header {
             id: number(bytes, 0)?,
             flags: u16::from_le_bytes(*bytes.get(8..)?.first_chunk()?),
@@ -49,7 +49,7 @@ impl Header {
 
 impl Page {
     /// Decodes a page. `bytes` begin with the header, and `id` is the position in the file.
-    pub fn new(id: u64, bytes: Vec<u8>) -> Result<Page> {
+    pub(crate) fn new(id: u64, bytes: Vec<u8>) -> Result<Page> {
         let header = Header::parse(&bytes).ok_or_else(|| corrupt(id, "truncated page header"))?;
         let kind = match header.flags {
             0x01 => PageType::Branch,
@@ -65,21 +65,21 @@ impl Page {
         })
     }
 
-    pub fn kind(&self) -> PageType {
+    pub(crate) fn kind(&self) -> PageType {
         self.kind
     }
 
-    pub fn bytes_len(&self) -> usize {
+    pub(crate) fn bytes_len(&self) -> usize {
         self.bytes.len()
     }
 
     /// Returns the number of elements in a leaf or branch page.
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.count
     }
 
     /// Returns an element of a leaf page.
-    pub fn element(&self, at: usize) -> Result<Element<'_>> {
+    pub(crate) fn element(&self, at: usize) -> Result<Element<'_>> {
         let corrupt = || self.corrupt(format!("element {at} is beyond the end of the page"));
         let start = HEADER_BYTES + at * ELEMENT_BYTES;
         let words = |offset| word(&self.bytes, start + offset).ok_or_else(corrupt);
@@ -94,7 +94,7 @@ impl Page {
     }
 
     /// Returns first key and page id of a child of a branch page.
-    pub fn child(&self, at: usize) -> Result<(&[u8], u64)> {
+    pub(crate) fn child(&self, at: usize) -> Result<(&[u8], u64)> {
         let corrupt = || self.corrupt(format!("child {at} is beyond the end of the page"));
         let start = HEADER_BYTES + at * ELEMENT_BYTES;
         let words = |offset| word(&self.bytes, start + offset).ok_or_else(corrupt);
@@ -104,7 +104,7 @@ impl Page {
     }
 
     /// Returns the page ids in a free list.
-    pub fn free(&self) -> Result<Vec<u64>> {
+    pub(crate) fn free(&self) -> Result<Vec<u64>> {
         // If the count does not fit into the header, it precedes the list.
         const MANY: usize = 0xffff;
         let corrupt = || self.corrupt("free list is beyond the end of the page");
@@ -121,7 +121,7 @@ impl Page {
         Ok(ids.collect())
     }
 
-    pub fn corrupt(&self, what: impl Into<String>) -> Error {
+    pub(crate) fn corrupt(&self, what: impl Into<String>) -> Error {
         corrupt(self.id, what)
     }
 }

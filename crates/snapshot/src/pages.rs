@@ -64,7 +64,7 @@ pub(crate) struct PageWriter<W: Write> {
 
 impl<W: Write> PageWriter<W> {
     /// Writes the meta pages for `layout` and an empty free list.
-    pub fn begin(out: W, layout: FileLayout) -> io::Result<PageWriter<W>> {
+    pub(crate) fn begin(out: W, layout: FileLayout) -> io::Result<PageWriter<W>> {
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, out);
         layout.write(&mut out)?;
         let mut pages = PageWriter {
@@ -76,7 +76,7 @@ impl<W: Write> PageWriter<W> {
     }
 
     /// Appends a page with `count` elements, and as many overflow pages as the contents need. Returns its id.
-    pub fn append(&mut self, kind: PageType, count: u16, contents: &[&[u8]]) -> io::Result<u64> {
+    pub(crate) fn append(&mut self, kind: PageType, count: u16, contents: &[&[u8]]) -> io::Result<u64> {
         let id = self.next;
         let len = HEADER_BYTES + contents.iter().map(|part| part.len()).sum::<usize>();
         let pages = len.div_ceil(PAGE_BYTES);
@@ -91,7 +91,7 @@ impl<W: Write> PageWriter<W> {
     }
 
     /// Flushes the file and returns its layout, for the meta pages.
-    pub fn finish(mut self, root: u64) -> io::Result<FileLayout> {
+    pub(crate) fn finish(mut self, root: u64) -> io::Result<FileLayout> {
         self.out.flush()?;
         Ok(FileLayout {
             root,

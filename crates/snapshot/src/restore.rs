@@ -40,7 +40,6 @@ impl BboltReader {
     }
 
     /// Like [`BboltReader::restore`], for a member that continues the history of the database.
-    #[doc(hidden)]
     pub fn take_over(&self, backend: Arc<dyn Backend>, rows: Batch) -> Result<Restored> {
         // Only a restore by etcd's own tool leaves data in term 1, because the first election begins term 2.
         let is_restored = self.applied().is_ok_and(|(_, term)| term.0 == 1);

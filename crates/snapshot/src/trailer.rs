@@ -35,7 +35,6 @@ pub fn verify_hash(file: &mut File, progress: &dyn Fn(u64, u64)) -> Result<()> {
 }
 
 /// Returns the number of bytes before the hash of a snapshot file, without reading them. Fails if there is no hash.
-#[doc(hidden)]
 pub fn hashed_bytes(file: &File) -> Result<u64> {
     let len = file.metadata().map_err(Error::Read)?.len();
     if len % SECTOR_BYTES != HASH_BYTES as u64 {

@@ -50,7 +50,7 @@ enum Content {
 
 impl BTreeWriter {
     /// Creates a tree without rows.
-    pub fn new() -> BTreeWriter {
+    pub(crate) fn new() -> BTreeWriter {
         BTreeWriter {
             levels: vec![Node::new()],
             last_key: Vec::new(),
@@ -58,12 +58,22 @@ impl BTreeWriter {
     }
 
     /// Adds a row. Fails if its key is empty or not greater than the last one.
-    pub fn put<W: Write>(&mut self, pages: &mut PageWriter<W>, key: &[u8], value: &[u8]) -> Result<()> {
+    pub(crate) fn put<W: Write>(
+        &mut self,
+        pages: &mut PageWriter<W>,
+        key: &[u8],
+        value: &[u8],
+    ) -> Result<()> {
         self.put_flagged(pages, 0, key, value)
     }
 
     /// Adds the root page of another tree as a bucket.
-    pub fn put_bucket<W: Write>(&mut self, pages: &mut PageWriter<W>, name: &[u8], root: u64) -> Result<()> {
+    pub(crate) fn put_bucket<W: Write>(
+        &mut self,
+        pages: &mut PageWriter<W>,
+        name: &[u8],
+        root: u64,
+    ) -> Result<()> {
         // Root page and sequence, which etcd does not use.
         let mut value = [0; 16];
         value[..8].copy_from_slice(&root.to_le_bytes());
@@ -95,7 +105,7 @@ impl BTreeWriter {
     }
 
     /// Writes the remaining pages and returns the id of the root page.
-    pub fn finish<W: Write>(mut self, pages: &mut PageWriter<W>) -> Result<u64> {
+    pub(crate) fn finish<W: Write>(mut self, pages: &mut PageWriter<W>) -> Result<u64> {
         let mut level = 0;
         while level + 1 < self.levels.len() {
             self.close(pages, level, self.levels[level].elements.len())?;

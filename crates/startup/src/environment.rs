@@ -32,7 +32,6 @@ pub enum Answer {
 
 impl Answer {
     /// Returns whether the process has no data, or has not founded a cluster with its data yet. Silence shows neither.
-    #[doc(hidden)]
     pub fn is_without_cluster(&self) -> bool {
         match self {
             Answer::Empty { .. } => true,
@@ -184,7 +183,6 @@ pub trait Environment {
     fn report(&mut self, _activity: Activity) {}
 
     /// Records an event of the member.
-    #[doc(hidden)]
     fn record(&self, _event: model::MemberEvent) {}
 }
 

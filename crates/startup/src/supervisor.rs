@@ -41,9 +41,9 @@ const TICK: Duration = Duration::from_millis(50);
 /// The state that the start has stored.
 #[derive(Clone)]
 pub(crate) struct Recorded {
-    pub profile: Profile,
-    pub history: History,
-    pub absences: Absences,
+    pub(crate) profile: Profile,
+    pub(crate) history: History,
+    pub(crate) absences: Absences,
 }
 
 /// Compares the history of a running member with that of the others.
@@ -159,13 +159,12 @@ impl Supervisor {
     }
 
     /// Returns whether the request of a member of this cluster may pass. Earlier programs send neither stage nor process.
-    #[doc(hidden)]
     pub fn accepts(&self, member: MemberId, stage: Option<Stage>, process: Option<u64>) -> bool {
         self.stage().borrow().accepts(stage) && self.admits(member, process)
     }
 
     /// Returns whether the requests of a process may pass, if its stage fits too.
-    pub fn admits(&self, member: MemberId, process: Option<u64>) -> bool {
+    pub(crate) fn admits(&self, member: MemberId, process: Option<u64>) -> bool {
         self.gate.admits(member.0, process)
     }
 

@@ -35,7 +35,6 @@ impl AppliedState {
     }
 
     /// Like [`AppliedState::is_current_auth`], for a caller that must not keep old users and roles in memory.
-    #[doc(hidden)]
     pub fn is_current_weak_auth(&self, auth: &std::sync::Weak<AuthSnapshot>) -> bool {
         std::ptr::eq(Arc::as_ptr(&self.auth.load()), auth.as_ptr())
     }

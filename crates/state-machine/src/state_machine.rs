@@ -198,7 +198,6 @@ impl StateMachine {
     }
 
     /// Changes [`Options::learners_max`] for the next membership changes.
-    #[doc(hidden)]
     pub fn set_learners_max(&mut self, learners: usize) {
         self.options.learners_max = learners;
     }
@@ -280,7 +279,6 @@ impl StateMachine {
 
     /// Records that the entry which was just applied belongs to a recovery without a [`Raise`], so the next revisions may be
     /// reused.
-    #[doc(hidden)]
     pub fn note_fork(&mut self) {
         self.writer.note_fork();
         self.state.lessor.lock().forget_checkpoints();

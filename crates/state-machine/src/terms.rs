@@ -28,7 +28,7 @@ pub(crate) struct StoredTerms {
 }
 
 impl AppliedTerms {
-    pub fn load(rows: &dyn Snapshot, applied: &ConsistentIndex) -> Result<AppliedTerms, Error> {
+    pub(crate) fn load(rows: &dyn Snapshot, applied: &ConsistentIndex) -> Result<AppliedTerms, Error> {
         let row = rows.get(ColumnFamily::Meta, ROW)?.unwrap_or_default();
         // Without the row, comparisons only have less evidence.
         let terms = Terms::decode(&row, (applied.index.0, applied.term.0)).unwrap_or_default();
@@ -37,7 +37,7 @@ impl AppliedTerms {
     }
 
     /// Adds the entry after `previous`. A command is identified by its request ID.
-    pub fn push(&mut self, previous: &ConsistentIndex, term: u64, request: Option<u64>) {
+    pub(crate) fn push(&mut self, previous: &ConsistentIndex, term: u64, request: Option<u64>) {
         let (entry, id) = ((previous.index.0 + 1, term), request.map(u64::to_be_bytes));
         self.has_changed |= self
             .terms
@@ -45,13 +45,13 @@ impl AppliedTerms {
     }
 
     /// Adds the row to the batch that ends at `applied`, if it has changed. Returns it in that case.
-    pub fn store(&mut self, batch: &mut Batch, applied: &ConsistentIndex) -> Option<StoredTerms> {
+    pub(crate) fn store(&mut self, batch: &mut Batch, applied: &ConsistentIndex) -> Option<StoredTerms> {
         let stored = std::mem::take(&mut self.has_changed).then(|| self.as_of(applied))?;
         batch.put(ColumnFamily::Meta, ROW, stored.row.clone());
         Some(stored)
     }
 
-    pub fn as_of(&self, applied: &ConsistentIndex) -> StoredTerms {
+    pub(crate) fn as_of(&self, applied: &ConsistentIndex) -> StoredTerms {
         StoredTerms {
             row: self.terms.encode().into(),
             index: applied.index.0,
@@ -62,7 +62,7 @@ impl AppliedTerms {
 
 impl StoredTerms {
     /// Returns the lineage and the last term of a store that had applied `index` before this value was read.
-    pub fn lineage(&self, index: u64) -> (Lineage, u64) {
+    pub(crate) fn lineage(&self, index: u64) -> (Lineage, u64) {
         let mut lineage = Lineage::at(index.max(self.index));
         lineage.terms = Terms::decode(&self.row, (lineage.head, self.term)).unwrap_or_default();
         (lineage, self.term)

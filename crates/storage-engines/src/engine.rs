@@ -93,11 +93,6 @@ impl Engine {
         self.is_durable
     }
 
-    /// Returns whether a program has added this engine to the built-in ones.
-    pub fn is_added(self) -> bool {
-        matches!(self.code, Code::Added(_))
-    }
-
     /// Returns how to get the engine if this build lacks it.
     pub fn missing(self) -> Option<Missing> {
         match self.code {

@@ -10,9 +10,7 @@ mod list;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
 pub use built_in::{BUILT_IN_NAMES, DEFAULT_NAME};
-#[doc(hidden)]
 pub use engine::{Engine, Missing};
 pub use engine::{OpenFn, OpenOptions};
 pub use list::{Engines, NameError};

@@ -9,7 +9,7 @@ use std::ops::{Bound, RangeBounds};
 use storage::{ColumnFamily, Cursor, DamageRecord, Result, read_with_retry};
 
 /// A cursor over a range. fjall's iterator cannot seek, so a seek creates a new one.
-pub struct RangeCursor<'a> {
+pub(crate) struct RangeCursor<'a> {
     snapshot: &'a DetachableSnapshot,
     keyspaces: &'a [Keyspace],
     family: ColumnFamily,
@@ -26,7 +26,7 @@ pub struct RangeCursor<'a> {
 }
 
 impl<'a> RangeCursor<'a> {
-    pub fn new(
+    pub(crate) fn new(
         snapshot: &'a DetachableSnapshot,
         keyspaces: &'a [Keyspace],
         family: ColumnFamily,

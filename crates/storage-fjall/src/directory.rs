@@ -8,12 +8,12 @@ use std::path::Path;
 use storage::Result;
 
 /// File that fjall writes last when it creates a store.
-pub const MARKER: &str = "version";
-pub const KEYSPACES: &str = "keyspaces";
+pub(crate) const MARKER: &str = "version";
+pub(crate) const KEYSPACES: &str = "keyspaces";
 
 /// Rejects directories with other contents, and cleans up a store whose creation was interrupted. fjall would create a
 /// store among foreign files, but not over its own unfinished ones.
-pub fn prepare(path: &Path) -> Result<()> {
+pub(crate) fn prepare(path: &Path) -> Result<()> {
     let entries = match fs::read_dir(path) {
         Ok(entries) => entries,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -56,7 +56,7 @@ pub fn prepare(path: &Path) -> Result<()> {
 }
 
 /// Returns the numbers of the journals, oldest first.
-pub fn journal_numbers(path: &Path) -> io::Result<Vec<u64>> {
+pub(crate) fn journal_numbers(path: &Path) -> io::Result<Vec<u64>> {
     let number = |name: &str| name.strip_suffix(".jnl")?.parse::<u64>().ok();
     let mut numbers = Vec::new();
     for entry in fs::read_dir(path)? {
@@ -67,7 +67,7 @@ pub fn journal_numbers(path: &Path) -> io::Result<Vec<u64>> {
 }
 
 /// Returns the disk space of the journals. They are preallocated, so their length says little.
-pub fn journal_bytes(path: &Path) -> io::Result<u64> {
+pub(crate) fn journal_bytes(path: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(path)? {
         let entry = entry?;

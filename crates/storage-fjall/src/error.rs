@@ -5,7 +5,7 @@ use std::path::Path;
 use storage::Error;
 
 /// Converts an error of a running store.
-pub fn runtime_error(error: Fjall) -> Error {
+pub(crate) fn runtime_error(error: Fjall) -> Error {
     if is_corruption(&error) {
         Error::Corrupt(error.to_string())
     } else {
@@ -14,7 +14,7 @@ pub fn runtime_error(error: Fjall) -> Error {
 }
 
 /// Converts an error that occurred while opening a store.
-pub fn classify_open_error(path: &Path, error: Fjall) -> Error {
+pub(crate) fn classify_open_error(path: &Path, error: Fjall) -> Error {
     match error {
         Fjall::Locked => Error::Locked {
             path: path.display().to_string(),
@@ -24,7 +24,7 @@ pub fn classify_open_error(path: &Path, error: Fjall) -> Error {
     }
 }
 
-pub fn open_error(path: &Path, reason: impl ToString) -> Error {
+pub(crate) fn open_error(path: &Path, reason: impl ToString) -> Error {
     Error::Open {
         path: path.display().to_string(),
         reason: reason.to_string(),

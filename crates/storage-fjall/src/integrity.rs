@@ -25,7 +25,7 @@ const META_KEYSPACE: &str = "0";
 
 /// The state of the files before fjall has opened them.
 #[derive(Default)]
-pub struct Found {
+pub(crate) struct Found {
     path: PathBuf,
     /// Whether anything was written. Until then, the creation of the store may be incomplete.
     has_rows: bool,
@@ -34,7 +34,7 @@ pub struct Found {
 }
 
 /// Checks the files of a store that is not open. Removes leftover journals, and cuts off an incomplete batch at the end.
-pub fn check_files(path: &Path) -> Result<Found> {
+pub(crate) fn check_files(path: &Path) -> Result<Found> {
     let mut found = Found {
         path: path.to_owned(),
         ..Found::default()
@@ -131,7 +131,7 @@ impl Found {
     }
 
     /// Rejects a store that has lost a keyspace, before an empty one takes its place.
-    pub fn check_keyspaces(&self, database: &Database) -> Result<()> {
+    pub(crate) fn check_keyspaces(&self, database: &Database) -> Result<()> {
         let is_lost = |family: &&ColumnFamily| self.has_rows && !database.keyspace_exists(family.name());
         match ColumnFamily::ALL.iter().find(is_lost) {
             Some(family) => Err(self.corrupt(&format!("the keyspace {} is missing", family.name()))),
@@ -141,7 +141,7 @@ impl Found {
 
     /// Rejects tables that are newer than the end of the journal. fjall syncs the journal before it writes a table, so the
     /// journal has lost batches that only some keyspaces have.
-    pub fn check_tables(&self, keyspaces: &[Keyspace]) -> Result<()> {
+    pub(crate) fn check_tables(&self, keyspaces: &[Keyspace]) -> Result<()> {
         let newest = keyspaces
             .iter()
             .filter_map(|it| it.tree.get_highest_persisted_seqno())

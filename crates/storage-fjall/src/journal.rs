@@ -13,23 +13,23 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 /// The batches at the start of a journal that are complete and have the right checksum.
 #[derive(Default)]
-pub struct Journal {
+pub(crate) struct Journal {
     /// Their size.
-    pub bytes: u64,
+    pub(crate) bytes: u64,
     /// The sequence number of the last one.
-    pub last: Option<u64>,
+    pub(crate) last: Option<u64>,
     /// Whether the journal has something that no incomplete write can leave: a wrong first byte of a batch, or sequence
     /// numbers that fail to increase. The checksum does not cover those.
-    pub is_damaged: bool,
+    pub(crate) is_damaged: bool,
     /// Whether anything but the zeros of reserved space follows them.
-    pub has_rest: bool,
+    pub(crate) has_rest: bool,
     /// The sequence number of the invalid batch that follows them.
-    pub rest_number: Option<u64>,
+    pub(crate) rest_number: Option<u64>,
 }
 
 impl Journal {
     /// `before` is the last sequence number of the earlier journals.
-    pub fn read(path: &Path, before: Option<u64>) -> io::Result<Journal> {
+    pub(crate) fn read(path: &Path, before: Option<u64>) -> io::Result<Journal> {
         let mut file = BufReader::with_capacity(64 << 10, File::open(path)?);
         let mut journal = Journal::default();
         while let Some(&tag @ 1..) = file.fill_buf()?.first() {

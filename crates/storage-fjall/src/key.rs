@@ -7,24 +7,24 @@
 use std::ops::Bound;
 
 /// fjall's limit is 65,535 bytes.
-pub const BYTES_MAX: usize = u16::MAX as usize - 1;
+pub(crate) const BYTES_MAX: usize = u16::MAX as usize - 1;
 
 /// Encodes a key.
-pub fn encode(key: &[u8]) -> Vec<u8> {
+pub(crate) fn encode(key: &[u8]) -> Vec<u8> {
     [&key[..key.len().min(BYTES_MAX)], &[u8::from(is_long(key))]].concat()
 }
 
-pub fn is_long(key: &[u8]) -> bool {
+pub(crate) fn is_long(key: &[u8]) -> bool {
     key.len() > BYTES_MAX
 }
 
 /// Returns whether an encoded key is that of a row with long keys.
-pub fn is_shared(stored: &[u8]) -> bool {
+pub(crate) fn is_shared(stored: &[u8]) -> bool {
     stored.len() > BYTES_MAX && stored.ends_with(&[1])
 }
 
 /// Decodes a key.
-pub fn decode(stored: &[u8]) -> &[u8] {
+pub(crate) fn decode(stored: &[u8]) -> &[u8] {
     stored.split_last().map_or(&[], |(_, key)| key)
 }
 
@@ -32,7 +32,7 @@ pub fn decode(stored: &[u8]) -> &[u8] {
 type EncodedBounds = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
 /// Encodes bounds. Returns `None` if no key can be within them. A shared row at a bound is within them.
-pub fn encode_bounds((low, high): (Bound<&[u8]>, Bound<&[u8]>)) -> Option<EncodedBounds> {
+pub(crate) fn encode_bounds((low, high): (Bound<&[u8]>, Bound<&[u8]>)) -> Option<EncodedBounds> {
     // fjall panics if the lower bound is above the upper one.
     let is_empty = match (low, high) {
         (Bound::Unbounded, _) | (_, Bound::Unbounded) => false,

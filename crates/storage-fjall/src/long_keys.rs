@@ -9,15 +9,15 @@ use std::collections::BTreeMap;
 use storage::{Error, Result};
 
 /// The keys of a shared row, without their first [`BYTES_MAX`] bytes, and their values.
-pub type SharedRow = BTreeMap<Vec<u8>, Vec<u8>>;
+pub(crate) type SharedRow = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// Returns the part of a long key that stands in its row.
-pub fn suffix(key: &[u8]) -> &[u8] {
+pub(crate) fn suffix(key: &[u8]) -> &[u8] {
     &key[BYTES_MAX..]
 }
 
 /// Encodes each suffix and each value after its length in eight bytes.
-pub fn encode(row: &SharedRow) -> Vec<u8> {
+pub(crate) fn encode(row: &SharedRow) -> Vec<u8> {
     let mut out = Vec::new();
     for part in row.iter().flat_map(|(suffix, value)| [suffix, value]) {
         out.extend((part.len() as u64).to_be_bytes());
@@ -26,7 +26,7 @@ pub fn encode(row: &SharedRow) -> Vec<u8> {
     out
 }
 
-pub fn decode(mut stored: &[u8]) -> Result<SharedRow> {
+pub(crate) fn decode(mut stored: &[u8]) -> Result<SharedRow> {
     let part = |rest: &mut &[u8]| {
         let length = usize::try_from(rest.try_get_u64().ok()?).ok()?;
         Some(rest.split_off(..length)?.to_vec())

@@ -15,20 +15,20 @@ use xxhash_rust::xxh3::xxh3_64;
 const RECORD: &str = "keyspaces/0/oldest-journal";
 
 /// Keeps the record of an open store up to date, for the last time when it is dropped.
-pub struct OldestJournal {
+pub(crate) struct OldestJournal {
     path: PathBuf,
     recorded: AtomicU64,
 }
 
 impl OldestJournal {
-    pub fn new(path: &Path) -> OldestJournal {
+    pub(crate) fn new(path: &Path) -> OldestJournal {
         OldestJournal {
             path: path.to_owned(),
             recorded: AtomicU64::new(0),
         }
     }
 
-    pub fn update(&self) {
+    pub(crate) fn update(&self) {
         // The store works without the record, and the next flush tries again.
         let _ = self.write();
     }
@@ -53,7 +53,7 @@ impl Drop for OldestJournal {
 }
 
 /// Removes the journals that fjall has deleted before. The store must be locked, and not open.
-pub fn remove_leftovers(path: &Path) -> io::Result<()> {
+pub(crate) fn remove_leftovers(path: &Path) -> io::Result<()> {
     let numbers = journal_numbers(path)?;
     let oldest = read(path).filter(|oldest| numbers.last() >= Some(oldest));
     let mut leftovers = numbers.iter().filter(|number| Some(**number) < oldest);

@@ -34,7 +34,7 @@ impl Options {
         self.memory_bytes.max(16 * MIB)
     }
 
-    pub fn store(&self, path: &Path) -> DatabaseBuilder<Database> {
+    pub(crate) fn store(&self, path: &Path) -> DatabaseBuilder<Database> {
         Database::builder(path)
             .cache_size(self.memory_bytes() / 2)
             .worker_threads(usize::from(self.worker_threads.max(1)))
@@ -45,7 +45,7 @@ impl Options {
             .manual_journal_persist(true)
     }
 
-    pub fn family(&self, family: ColumnFamily) -> KeyspaceCreateOptions {
+    pub(crate) fn family(&self, family: ColumnFamily) -> KeyspaceCreateOptions {
         let share = self.memory_bytes() / 4 / 16;
         let options = KeyspaceCreateOptions::default().manual_journal_persist(true);
         // These are read in sequence, or by keys that are known to exist, so a filter would only cost.

@@ -17,8 +17,7 @@ const PERIOD_BYTES: usize = 1 << 20;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of snapshots must find.
-    #[allow(unreachable_pub, dead_code)]
-    pub enum SnapshotBug {
+    pub(crate) enum SnapshotBug {
         /// A detached snapshot sees later writes.
         SeesLaterWrites,
         /// An open snapshot keeps all later writes in memory.

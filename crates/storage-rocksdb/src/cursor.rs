@@ -6,7 +6,7 @@ use std::ops::Bound;
 use storage::{ColumnFamily, Cursor, Result};
 
 /// A cursor over a range. The bounds are passed to RocksDB, so that it reads no blocks and no tombstones outside them.
-pub struct RangeCursor<'a> {
+pub(crate) struct RangeCursor<'a> {
     iterator: DBRawIteratorWithThreadMode<'a, DB>,
     position: CursorPosition,
     db: &'a Db,
@@ -22,7 +22,7 @@ enum CursorPosition {
 }
 
 impl<'a> RangeCursor<'a> {
-    pub fn new(
+    pub(crate) fn new(
         snapshot: &'a OwnedSnapshot,
         family: ColumnFamily,
         (low, high): (Bound<&[u8]>, Bound<&[u8]>),

@@ -19,14 +19,14 @@ const BLOCKED_AFTER: Duration = Duration::from_secs(5);
 
 /// The writes and flushes of one database.
 #[derive(Default)]
-pub struct Waits {
-    pub writes: Calls,
-    pub flushes: Calls,
+pub(crate) struct Waits {
+    pub(crate) writes: Calls,
+    pub(crate) flushes: Calls,
 }
 
 /// Counts calls, so that another thread can tell whether they make progress.
 #[derive(Default)]
-pub struct Calls {
+pub(crate) struct Calls {
     begun: AtomicU64,
     ended: AtomicU64,
     /// The value of `ended` while a call was running, and the time at which that was first seen.
@@ -34,7 +34,7 @@ pub struct Calls {
 }
 
 impl Calls {
-    pub fn count<T>(&self, call: impl FnOnce() -> T) -> T {
+    pub(crate) fn count<T>(&self, call: impl FnOnce() -> T) -> T {
         self.begun.fetch_add(1, Relaxed);
         let result = call();
         self.ended.fetch_add(1, Relaxed);
@@ -52,7 +52,7 @@ impl Calls {
 }
 
 /// Adds the listener to the options of a database.
-pub fn tolerate(options: &mut rocksdb::Options) -> Arc<Waits> {
+pub(crate) fn tolerate(options: &mut rocksdb::Options) -> Arc<Waits> {
     let waits = Arc::new(Waits::default());
     let state = Arc::into_raw(waits.clone()).cast_mut().cast();
     // SAFETY: the options own the listener, which owns `state` until it calls `release`. RocksDB calls every function, so none

@@ -10,17 +10,17 @@ use storage::{ColumnFamily, Error, Result, ValueVisitor, is_disk_error, read_wit
 
 /// An open database with the handles of its column families. Otherwise RocksDB would look them up by name for every
 /// row.
-pub struct Db {
+pub(crate) struct Db {
     /// In the order of `ColumnFamily::ALL`. The references point into `rocks` and must never be returned with this
     /// lifetime.
     families: [&'static rocksdb::ColumnFamily; ColumnFamily::ALL.len()],
     rocks: Box<DB>,
-    pub log: Arc<InfoLog>,
+    pub(crate) log: Arc<InfoLog>,
 }
 
 impl Db {
     /// Wraps an open database. Fails if a column family is missing.
-    pub fn new(rocks: DB, log: Arc<InfoLog>) -> Result<Db> {
+    pub(crate) fn new(rocks: DB, log: Arc<InfoLog>) -> Result<Db> {
         let rocks = Box::new(rocks);
         let mut families = Vec::with_capacity(ColumnFamily::ALL.len());
         for family in ColumnFamily::ALL {
@@ -40,25 +40,25 @@ impl Db {
     }
 
     /// Converts an error, and records it if it is damage.
-    pub fn error(&self, error: rocksdb::Error) -> Error {
+    pub(crate) fn error(&self, error: rocksdb::Error) -> Error {
         self.log.damage.note(runtime_error(error))
     }
 
-    pub fn rocks(&self) -> &DB {
+    pub(crate) fn rocks(&self) -> &DB {
         &self.rocks
     }
 
-    pub fn family(&self, family: ColumnFamily) -> &rocksdb::ColumnFamily {
+    pub(crate) fn family(&self, family: ColumnFamily) -> &rocksdb::ColumnFamily {
         self.families[family as usize]
     }
 
     /// Returns the handles of all column families.
-    pub fn families(&self) -> impl Iterator<Item = &rocksdb::ColumnFamily> {
+    pub(crate) fn families(&self) -> impl Iterator<Item = &rocksdb::ColumnFamily> {
         self.families.iter().copied()
     }
 
     /// Returns the value of `key`, copied once.
-    pub fn get(&self, family: ColumnFamily, key: &[u8], read: &ReadOptions) -> Result<Option<Bytes>> {
+    pub(crate) fn get(&self, family: ColumnFamily, key: &[u8], read: &ReadOptions) -> Result<Option<Bytes>> {
         let value = read_with_retry(|| {
             let value = self.rocks.get_pinned_cf_opt(self.family(family), key, read);
             value.map_err(|e| unconfirmed_error(e.into_string()))
@@ -68,7 +68,7 @@ impl Db {
     }
 
     /// Looks up `keys` together, and passes their values to `visit` in the same order.
-    pub fn get_many<K: AsRef<[u8]>>(
+    pub(crate) fn get_many<K: AsRef<[u8]>>(
         &self,
         family: ColumnFamily,
         keys: &[K],
@@ -96,7 +96,7 @@ impl Db {
 }
 
 /// A snapshot that keeps its database open.
-pub struct OwnedSnapshot {
+pub(crate) struct OwnedSnapshot {
     /// Options for reading from `snapshot`.
     read: ReadOptions,
     /// Declared before `db`, so that it is dropped first.
@@ -105,7 +105,7 @@ pub struct OwnedSnapshot {
 }
 
 impl OwnedSnapshot {
-    pub fn new(db: Arc<Db>) -> OwnedSnapshot {
+    pub(crate) fn new(db: Arc<Db>) -> OwnedSnapshot {
         let snapshot = db.rocks.snapshot();
         // SAFETY: the snapshot borrows `*db.rocks`, which is on the heap, is never moved or mutably borrowed, and lives
         // as long as any `Arc<Db>`. This type keeps one in a private field that is dropped after the snapshot. The
@@ -118,17 +118,17 @@ impl OwnedSnapshot {
         OwnedSnapshot { read, snapshot, db }
     }
 
-    pub fn db(&self) -> &Arc<Db> {
+    pub(crate) fn db(&self) -> &Arc<Db> {
         &self.db
     }
 
     /// Returns the options for point reads from this snapshot.
-    pub fn read(&self) -> &ReadOptions {
+    pub(crate) fn read(&self) -> &ReadOptions {
         &self.read
     }
 
     /// Creates options for a scan of this snapshot.
-    pub fn scan_options(&self) -> ReadOptions {
+    pub(crate) fn scan_options(&self) -> ReadOptions {
         let mut read = ReadOptions::default();
         read.set_snapshot(&self.snapshot);
         read

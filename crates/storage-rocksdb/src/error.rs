@@ -10,12 +10,12 @@ use storage::Error;
 use support::fs::{find_damage_message, reports_damage};
 
 /// Converts an error of a running store.
-pub fn runtime_error(error: rocksdb::Error) -> Error {
+pub(crate) fn runtime_error(error: rocksdb::Error) -> Error {
     error_of_text(error.into_string())
 }
 
 /// Converts the text of a status.
-pub fn error_of_text(text: String) -> Error {
+pub(crate) fn error_of_text(text: String) -> Error {
     match is_damage(&text) {
         true => Error::Corrupt(text),
         false => Error::Engine(text),
@@ -23,7 +23,7 @@ pub fn error_of_text(text: String) -> Error {
 }
 
 /// Converts the text of a status within [`storage::read_with_retry`], which confirms a disk's report of damage itself.
-pub fn unconfirmed_error(text: String) -> Error {
+pub(crate) fn unconfirmed_error(text: String) -> Error {
     match find_damage_message(&text) {
         Some(_) => Error::Engine(text),
         None => error_of_text(text),
@@ -32,7 +32,7 @@ pub fn unconfirmed_error(text: String) -> Error {
 
 /// Returns whether a text has a status that means lost data: a wrong checksum, a missing table or manifest, or a file
 /// that a second read cannot read either. A failed write or sync alone does not.
-pub fn is_damage(text: &str) -> bool {
+pub(crate) fn is_damage(text: &str) -> bool {
     if let Some(at) = find_damage_message(text) {
         return match read_again(&text[..at]) {
             Ok(()) => false,
@@ -74,7 +74,7 @@ fn read_again(status: &str) -> io::Result<()> {
 }
 
 /// Converts an error that occurred while opening a store.
-pub fn classify_open_error(path: &Path, error: rocksdb::Error) -> Error {
+pub(crate) fn classify_open_error(path: &Path, error: rocksdb::Error) -> Error {
     let text: &str = error.as_ref();
     // "While lock file: …" from another process, "lock hold by current process …" from this one.
     if error.kind() == ErrorKind::IOError && (text.contains("lock file") || text.contains("lock hold")) {
@@ -88,7 +88,7 @@ pub fn classify_open_error(path: &Path, error: rocksdb::Error) -> Error {
     }
 }
 
-pub fn open_error(path: &Path, reason: impl ToString) -> Error {
+pub(crate) fn open_error(path: &Path, reason: impl ToString) -> Error {
     Error::Open {
         path: path.display().to_string(),
         reason: reason.to_string(),

@@ -23,11 +23,11 @@ enum Kind {
 }
 
 /// The messages of one database.
-pub struct InfoLog {
+pub(crate) struct InfoLog {
     /// Has all messages, and stays with the files if they are set aside.
     file: PathBuf,
     state: Mutex<State>,
-    pub damage: DamageRecord,
+    pub(crate) damage: DamageRecord,
 }
 
 #[derive(Default)]
@@ -39,7 +39,7 @@ struct State {
 }
 
 impl InfoLog {
-    pub fn new(store: &Path) -> Arc<InfoLog> {
+    pub(crate) fn new(store: &Path) -> Arc<InfoLog> {
         Arc::new(InfoLog {
             file: store.join("LOG"),
             state: Mutex::default(),
@@ -48,16 +48,16 @@ impl InfoLog {
     }
 
     /// Returns the logger for RocksDB's options.
-    pub fn logger(self: &Arc<Self>) -> InfoLogger {
+    pub(crate) fn logger(self: &Arc<Self>) -> InfoLogger {
         let log = self.clone();
         InfoLogger::new_callback_logger(LogLevel::Warn, move |level, text| log.receive(level, text))
     }
 
-    pub fn trouble(&self) -> Trouble {
+    pub(crate) fn trouble(&self) -> Trouble {
         self.state.lock().trouble
     }
 
-    pub fn last_error(&self) -> Option<String> {
+    pub(crate) fn last_error(&self) -> Option<String> {
         self.state.lock().last_error.clone()
     }
 
@@ -98,7 +98,7 @@ impl InfoLog {
     }
 
     /// Appends to the file, and creates it if needed.
-    pub fn append(&self, line: &str) -> std::io::Result<()> {
+    pub(crate) fn append(&self, line: &str) -> std::io::Result<()> {
         let mut file = OpenOptions::new().create(true).append(true).open(&self.file)?;
         if file.metadata()?.len() > FILE_BYTES_MAX {
             file.set_len(0)?;

@@ -15,7 +15,7 @@ const HEADER_BYTES: usize = 7;
 
 /// Returns a description of the corruption if reading the manifest named in `CURRENT` would never end. RocksDB itself
 /// detects all other corruption by checksums.
-pub fn find_corruption(store: &Path) -> io::Result<Option<String>> {
+pub(crate) fn find_corruption(store: &Path) -> io::Result<Option<String>> {
     let Ok(current) = fs::read_to_string(store.join("CURRENT")) else {
         return Ok(None);
     };

@@ -27,9 +27,9 @@ const CREATED_BYTES_MIN: usize = 127 * MIB;
 const CREATED_DIVISOR: usize = 8;
 
 /// The block cache and the memtables of all column families. The memtables are charged to the cache.
-pub struct Memory {
-    pub cache: Cache,
-    pub write_buffers: WriteBufferManager,
+pub(crate) struct Memory {
+    pub(crate) cache: Cache,
+    pub(crate) write_buffers: WriteBufferManager,
     limit: usize,
     files_bytes: AtomicUsize,
     reserved: AtomicUsize,
@@ -39,7 +39,7 @@ pub struct Memory {
 }
 
 impl Memory {
-    pub fn new(limit: usize, files_bytes: u64) -> Memory {
+    pub(crate) fn new(limit: usize, files_bytes: u64) -> Memory {
         let limit = limit.max(16 * MIB);
         let needed = bytes_for_files(usize::try_from(files_bytes).unwrap_or(usize::MAX)).min(limit);
         let created = (needed / CREATED_DIVISOR).max(CREATED_BYTES_MIN).min(limit);
@@ -64,12 +64,12 @@ impl Memory {
         memory
     }
 
-    pub fn limit(&self) -> usize {
+    pub(crate) fn limit(&self) -> usize {
         self.limit
     }
 
     /// Returns the size that the memtables can reach.
-    pub fn write_buffers_bytes_max(&self) -> usize {
+    pub(crate) fn write_buffers_bytes_max(&self) -> usize {
         write_buffers_bytes(self.limit)
     }
 
@@ -79,7 +79,7 @@ impl Memory {
         self.resize();
     }
 
-    pub fn add_written(&self, bytes: usize) {
+    pub(crate) fn add_written(&self, bytes: usize) {
         let before = self.written.fetch_add(bytes, Relaxed);
         // Follows a burst before its interval ends.
         if before / BASE_BYTES != before.wrapping_add(bytes) / BASE_BYTES {
@@ -89,20 +89,20 @@ impl Memory {
 
     /// Gives the memtables their largest size until the next interval has ended. With small ones, a large delete causes
     /// compactions that take as much CPU time as the delete itself.
-    pub fn expect_burst(&self) {
+    pub(crate) fn expect_burst(&self) {
         self.written
             .fetch_max(WRITE_BUFFERS_BYTES_MAX * WRITTEN_DIVISOR, Relaxed);
         self.resize();
     }
 
     /// Called every few seconds.
-    pub fn end_interval(&self, files_bytes: u64) {
+    pub(crate) fn end_interval(&self, files_bytes: u64) {
         self.written_before.store(self.written.swap(0, Relaxed), Relaxed);
         self.set_files_bytes(files_bytes);
     }
 
     /// Leaves a part of the limit to the caller's cache.
-    pub fn reserve(&self, bytes: usize) {
+    pub(crate) fn reserve(&self, bytes: usize) {
         self.reserved.store(bytes, Relaxed);
         self.resize();
     }

@@ -38,9 +38,9 @@ impl Default for Options {
 }
 
 /// Resources shared by all column families, and the settings derived from them.
-pub struct Settings {
-    pub memory: Memory,
-    pub purge: ActivePurge,
+pub(crate) struct Settings {
+    pub(crate) memory: Memory,
+    pub(crate) purge: ActivePurge,
     /// Whether new files get indexes and filters in blocks of 4 KiB instead of one block each of some 200 KiB.
     partitioned: bool,
     options: Options,
@@ -73,7 +73,7 @@ const INDEX_COUNTS_TOWARD_SIZE: &str = "target_file_size_is_upper_bound=true";
 
 impl Settings {
     /// Creates the settings for a store whose files currently take `files_bytes`.
-    pub fn new(options: Options, files_bytes: u64) -> Settings {
+    pub(crate) fn new(options: Options, files_bytes: u64) -> Settings {
         let memory = Memory::new(options.memory_bytes, files_bytes);
         Settings {
             partitioned: files_bytes / PARTITIONED_MIN_BUDGETS > memory.limit() as u64,
@@ -84,7 +84,7 @@ impl Settings {
     }
 
     /// Returns the database-wide options.
-    pub fn store(&self) -> rocksdb::Options {
+    pub(crate) fn store(&self) -> rocksdb::Options {
         let mut o = rocksdb::Options::default();
         o.create_if_missing(true);
         o.create_missing_column_families(true);
@@ -125,7 +125,7 @@ impl Settings {
     /// Returns all column families, and RocksDB's `default`, which it requires and which stays empty.
     ///
     /// Fails if RocksDB does not know one of the options that are set by name.
-    pub fn families(&self) -> Result<Vec<ColumnFamilyDescriptor>, rocksdb::Error> {
+    pub(crate) fn families(&self) -> Result<Vec<ColumnFamilyDescriptor>, rocksdb::Error> {
         let ours = ColumnFamily::ALL
             .into_iter()
             .map(|family| (family.name(), family));

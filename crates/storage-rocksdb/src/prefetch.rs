@@ -16,9 +16,9 @@ use std::sync::{Arc, LazyLock, Once};
 use storage::{ColumnFamily, Error, Result, ValueVisitor};
 
 /// Threads of the process, which mostly wait.
-pub const THREADS: usize = 16;
+pub(crate) const THREADS: usize = 16;
 /// Fewer keys are not worth waking them.
-pub const KEYS_MIN: usize = 4;
+pub(crate) const KEYS_MIN: usize = 4;
 /// The same for the share of one thread, if the blocks are in memory.
 const PART_KEYS_MIN: usize = 32;
 /// Checks after the last disk read for which a thread still expects more.
@@ -51,7 +51,7 @@ struct Found {
 }
 
 /// Returns whether this thread has lately read from the disk, itself or through [`read`].
-pub fn waits_for_disk() -> bool {
+pub(crate) fn waits_for_disk() -> bool {
     let left = if has_read_disk() {
         CHECKS_AFTER_READ
     } else {
@@ -62,14 +62,14 @@ pub fn waits_for_disk() -> bool {
 }
 
 /// Returns how many threads should share the lookups of this many keys that are in memory.
-pub fn parts_in_memory(keys: usize) -> usize {
+pub(crate) fn parts_in_memory(keys: usize) -> usize {
     static CORES: LazyLock<usize> =
         LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
     (keys / PART_KEYS_MIN).min(*CORES).min(THREADS)
 }
 
 /// Passes the value of each key to `visit`, with the position of the key. Uses up to `parts` threads.
-pub fn read(
+pub(crate) fn read(
     snapshot: &Arc<OwnedSnapshot>,
     family: ColumnFamily,
     keys: &[&[u8]],

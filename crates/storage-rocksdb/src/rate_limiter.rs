@@ -14,7 +14,7 @@ const STEP_MIN: Duration = Duration::from_millis(500);
 /// Requests after each step. One that arrives before the next refill waits as well.
 const REQUESTS: u8 = 4;
 
-pub struct RateLimiter {
+pub(crate) struct RateLimiter {
     /// Shares the limiter with the store.
     options: Options,
     /// The clocks at the last check, and the number of requests that are due.
@@ -27,7 +27,7 @@ fn now() -> (Instant, SystemTime) {
 }
 
 impl RateLimiter {
-    pub fn of(options: &Options) -> RateLimiter {
+    pub(crate) fn of(options: &Options) -> RateLimiter {
         RateLimiter {
             options: options.clone(),
             state: Mutex::new((now(), 0)),
@@ -35,7 +35,7 @@ impl RateLimiter {
     }
 
     /// Ends all waits if the wall clock was set back. Must be called regularly.
-    pub fn check_clock(&self) {
+    pub(crate) fn check_clock(&self) {
         let (now, (before, due)) = (now(), &mut *self.state.lock());
         let expected = before.1 + now.0.saturating_duration_since(before.0);
         *before = now;

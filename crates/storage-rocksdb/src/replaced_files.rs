@@ -25,7 +25,7 @@ pub(crate) struct ReplacedFiles(Mutex<Option<u32>>);
 
 impl ReplacedFiles {
     /// Keeps the files until the next turn, as far as the bounds allow.
-    pub fn turn(&self, db: &Db) -> Result<()> {
+    pub(crate) fn turn(&self, db: &Db) -> Result<()> {
         let Some(mut turns) = self.0.try_lock() else {
             return Ok(());
         };
@@ -55,7 +55,7 @@ impl ReplacedFiles {
     }
 
     /// Removes the files, and keeps none while `work` runs.
-    pub fn without<T>(&self, db: &Db, work: impl FnOnce() -> Result<T>) -> Result<T> {
+    pub(crate) fn without<T>(&self, db: &Db, work: impl FnOnce() -> Result<T>) -> Result<T> {
         let mut turns = self.0.lock();
         release(&mut turns, db)?;
         work()

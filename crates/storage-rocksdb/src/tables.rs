@@ -32,10 +32,10 @@ const MERGED_FILES: RangeInclusive<usize> = 8..=64;
 
 /// The purge in progress, which compactions of `log` ask about each row.
 #[derive(Clone, Default)]
-pub struct ActivePurge(Arc<Mutex<Purge>>);
+pub(crate) struct ActivePurge(Arc<Mutex<Purge>>);
 
 #[derive(Clone, Default)]
-pub struct Purge {
+pub(crate) struct Purge {
     keys: Option<RangeInclusive<Bytes>>,
     keep: Option<KeyFilter>,
 }
@@ -76,7 +76,7 @@ impl CompactionFilter for Purge {
 }
 
 /// Returns the files of `log`.
-pub fn extents(db: &Db) -> Result<Vec<Extent>> {
+pub(crate) fn extents(db: &Db) -> Result<Vec<Extent>> {
     let extent = |file: &LiveFile| Extent {
         keys: keys_of(file),
         // RocksDB reads this number from a few files at a start, and at each flush.
@@ -87,7 +87,7 @@ pub fn extents(db: &Db) -> Result<Vec<Extent>> {
 }
 
 /// Purges rows of `log`. Returns false if a compaction holds their files.
-pub fn purge(
+pub(crate) fn purge(
     db: &Db,
     active: &ActivePurge,
     keys: &RangeInclusive<Bytes>,
@@ -129,7 +129,7 @@ fn rewrite_overlapping(db: &Db, keys: &RangeInclusive<Bytes>) -> Result<bool> {
 }
 
 /// Returns false if the files of a column family have no deletions and do not overlap, so that a compaction would only copy them.
-pub fn may_have_garbage(db: &Db, family: ColumnFamily) -> Result<bool> {
+pub(crate) fn may_have_garbage(db: &Db, family: ColumnFamily) -> Result<bool> {
     let mut keys: Vec<RangeInclusive<Bytes>> = files(db, family)?.iter().map(keys_of).collect();
     keys.sort_unstable_by(|one, other| one.start().cmp(other.start()));
     if keys.windows(2).any(|pair| pair[0].end() >= pair[1].start()) {
@@ -146,7 +146,7 @@ pub fn may_have_garbage(db: &Db, family: ColumnFamily) -> Result<bool> {
 }
 
 /// Merges one run of small files in each column family.
-pub fn merge_small_files(db: &Db) -> Result<()> {
+pub(crate) fn merge_small_files(db: &Db) -> Result<()> {
     for family in ColumnFamily::ALL {
         let files = files(db, family)?;
         // RocksDB compacts level 0 by the number of its files.

@@ -26,7 +26,7 @@ const READ_BYTES: usize = 256 << 10;
 
 /// Source of the bytes that are verified.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Source {
+pub(crate) enum Source {
     /// The page cache if it has them, as for any other reader of the files.
     Cache,
     /// The disk, if the file system allows it. The page cache can hide damage until the next boot.
@@ -34,7 +34,7 @@ pub enum Source {
 }
 
 /// Verifies the checkpoint in `dir`.
-pub fn checkpoint(dir: &Path, source: Source, pace: Pace<'_>) -> Result<Verified> {
+pub(crate) fn checkpoint(dir: &Path, source: Source, pace: Pace<'_>) -> Result<Verified> {
     if !(pace.pause)(Duration::ZERO) {
         return Ok(Verified::Interrupted);
     }

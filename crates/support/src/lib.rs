@@ -17,7 +17,6 @@ pub mod varint;
 
 pub use backoff::Backoff;
 pub use random::{SplitMix64, mix};
-#[doc(hidden)]
 pub use seeds::{repetitions, seeds};
 pub use settings_error::SettingsError;
 pub use unsafe_allow::{Unsafe, UnsafeAllow};

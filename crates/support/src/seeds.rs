@@ -4,7 +4,6 @@ use std::ops::Range;
 
 /// Returns the seeds that the variable `QUORATE_SEEDS` selects, or else `usual`. `A..B` is a range, `A` one seed, and `A..` the
 /// usual number of seeds from `A` on.
-#[doc(hidden)]
 pub fn seeds(usual: Range<u64>) -> Range<u64> {
     match std::env::var("QUORATE_SEEDS") {
         Ok(text) => parse(&text, usual.end - usual.start).expect("QUORATE_SEEDS has the form A..B, A.. or A"),
@@ -13,7 +12,6 @@ pub fn seeds(usual: Range<u64>) -> Range<u64> {
 }
 
 /// Returns how often a test repeats: `full` if the variable `QUORATE_FULL` is set, as it is for a release, or else `usual`.
-#[doc(hidden)]
 pub fn repetitions<T>(usual: T, full: T) -> T {
     if std::env::var_os("QUORATE_FULL").is_some() {
         full

@@ -24,7 +24,7 @@ pub enum Unsafe {
 
 impl Unsafe {
     /// All behaviors, in the order of the manual's table.
-    pub const ALL: &[Unsafe] = &[
+    pub(crate) const ALL: &[Unsafe] = &[
         Unsafe::KeepRevision,
         Unsafe::PartialBootstrap,
         Unsafe::PlainListener,

@@ -10,38 +10,38 @@ use std::time::Duration;
 
 /// A continuous backup.
 #[derive(Args, Debug)]
-pub struct Source {
+pub(crate) struct Source {
     /// Backup location: a directory, or an s3://, gs:// or az:// URL
     #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath, default_value = "", hide_default_value = true)]
-    pub from: String,
+    pub(crate) from: String,
     /// Take the backup's location and key from this member configuration file, instead of --from
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub config_file: Option<String>,
+    pub(crate) config_file: Option<String>,
     /// Backup encryption key. Repeat the flag if the key was rotated
     #[arg(long = "encryption-key-file", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub encryption_key_files: Vec<PathBuf>,
+    pub(crate) encryption_key_files: Vec<PathBuf>,
     /// Use only this timeline, as printed by backup list
     #[arg(long, value_name = "TIMELINE")]
-    pub timeline: Option<backup::Timeline>,
+    pub(crate) timeline: Option<backup::Timeline>,
 }
 
 #[derive(Args, Debug)]
-pub struct PointInTime {
+pub(crate) struct PointInTime {
     #[command(flatten)]
-    pub source: Source,
+    pub(crate) source: Source,
     #[command(flatten)]
-    pub point: Point,
+    pub(crate) point: Point,
     #[command(flatten)]
-    pub users: Users,
+    pub(crate) users: Users,
     /// Snapshot file to write. Without this flag, the command creates a data directory
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub output: Option<PathBuf>,
+    pub(crate) output: Option<PathBuf>,
     #[command(flatten, next_help_heading = "Flags for creating a data directory instead")]
-    pub member: NewMember,
+    pub(crate) member: NewMember,
 }
 
 #[derive(Subcommand, Debug)]
-pub enum Backup {
+pub(crate) enum Backup {
     /// Show what can be restored
     List(Source),
     /// Read every object, replay the log, and compare the result with the cluster's hashes
@@ -59,96 +59,96 @@ pub enum Backup {
 }
 
 #[derive(Args, Debug)]
-pub struct Choose {
+pub(crate) struct Choose {
     /// Backup location: a directory, or an s3://, gs:// or az:// URL
     #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
-    pub from: String,
+    pub(crate) from: String,
     /// Timeline of the cluster that you want to keep, as printed by backup list
     #[arg(long, value_name = "TIMELINE")]
-    pub timeline: backup::Timeline,
+    pub(crate) timeline: backup::Timeline,
 }
 
 #[derive(Args, Debug)]
-pub struct Init {
+pub(crate) struct Init {
     /// Backup location: a directory, or an s3://, gs:// or az:// URL
     #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
-    pub destination: String,
+    pub(crate) destination: String,
 }
 
 #[derive(Args, Debug)]
-pub struct RequestSnapshot {
+pub(crate) struct RequestSnapshot {
     #[command(flatten)]
-    pub source: Source,
+    pub(crate) source: Source,
     /// How long to wait for the new base snapshot
     #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = go::parse_duration)]
-    pub wait: Duration,
+    pub(crate) wait: Duration,
 }
 
 #[derive(Args, Debug)]
-pub struct Prune {
+pub(crate) struct Prune {
     #[command(flatten)]
-    pub source: Source,
+    pub(crate) source: Source,
     /// Period to keep, counting back from the latest write, such as 48h or 7d
     #[arg(long, value_name = "DURATION", value_parser = go::parse_duration)]
-    pub retention: Option<Duration>,
+    pub(crate) retention: Option<Duration>,
     /// Prune the entire --timeline, which must have been superseded by a newer one
     #[arg(long)]
-    pub all: bool,
+    pub(crate) all: bool,
     /// With --all, prune the timeline even if it has writes that the latest one doesn't
     #[arg(long)]
-    pub accept_loss: bool,
+    pub(crate) accept_loss: bool,
     /// Delete the objects instead of showing a preview
     #[arg(long)]
-    pub apply: bool,
+    pub(crate) apply: bool,
 }
 
 #[derive(Args, Debug)]
-pub struct Verify {
+pub(crate) struct Verify {
     #[command(flatten)]
-    pub source: Source,
+    pub(crate) source: Source,
     /// Only check the object listing for gaps, without downloading anything
     #[arg(long)]
-    pub quick: bool,
+    pub(crate) quick: bool,
     /// Ignore gaps that are followed by a newer base snapshot
     #[arg(long)]
-    pub accept_old_gaps: bool,
+    pub(crate) accept_old_gaps: bool,
     /// Directory for temporary files [default: the system's temporary directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub temp_dir: Option<PathBuf>,
+    pub(crate) temp_dir: Option<PathBuf>,
 }
 
 #[derive(Args, Debug)]
-pub struct RestorePrefix {
-    pub args: Vec<OsString>,
+pub(crate) struct RestorePrefix {
+    pub(crate) args: Vec<OsString>,
     #[command(flatten)]
-    pub source: Source,
+    pub(crate) source: Source,
     #[command(flatten)]
-    pub point: Point,
+    pub(crate) point: Point,
     /// Write the changes to the cluster instead of showing a preview
     #[arg(long)]
-    pub apply: bool,
+    pub(crate) apply: bool,
     /// Also replace keys that differ from the backup
     #[arg(long)]
-    pub overwrite: bool,
+    pub(crate) overwrite: bool,
     /// Also delete keys that are not in the backup
     #[arg(long)]
-    pub delete_extra: bool,
+    pub(crate) delete_extra: bool,
     /// Also restore keys whose lease has expired, without a lease
     #[arg(long)]
-    pub include_expired: bool,
+    pub(crate) include_expired: bool,
     /// Use the prefix as typed, even if it seems to lack a slash
     #[arg(long)]
-    pub exact_prefix: bool,
+    pub(crate) exact_prefix: bool,
     /// Directory for temporary files [default: the system's temporary directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub temp_dir: Option<PathBuf>,
+    pub(crate) temp_dir: Option<PathBuf>,
     #[command(flatten)]
-    pub connection: Connection,
+    pub(crate) connection: Connection,
 }
 
 /// A running cluster. Flags and variables are those of quoratectl.
 #[derive(Args, Debug)]
-pub struct Connection {
+pub(crate) struct Connection {
     /// Comma-separated list of cluster endpoints
     #[arg(
         long,
@@ -157,16 +157,16 @@ pub struct Connection {
         value_delimiter = ',',
         default_value = "127.0.0.1:2379"
     )]
-    pub endpoints: Vec<String>,
+    pub(crate) endpoints: Vec<String>,
     /// CA certificates to verify servers with (PEM file)
     #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub cacert: Option<PathBuf>,
+    pub(crate) cacert: Option<PathBuf>,
     /// Client certificate (PEM file)
     #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub cert: Option<PathBuf>,
+    pub(crate) cert: Option<PathBuf>,
     /// Private key for the client certificate (PEM file)
     #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub key: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
     /// User name
     #[arg(
         long,
@@ -174,11 +174,11 @@ pub struct Connection {
         hide_env_values = true,
         value_name = "USER[:PASSWORD]"
     )]
-    pub user: Option<String>,
+    pub(crate) user: Option<String>,
     /// Password for --user
     #[arg(long, env = "ETCDCTL_PASSWORD", hide_env_values = true)]
-    pub password: Option<String>,
+    pub(crate) password: Option<String>,
     /// Timeout for each request
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = go::parse_duration)]
-    pub command_timeout: Duration,
+    pub(crate) command_timeout: Duration,
 }

@@ -20,30 +20,30 @@ use support::UnsafeAllow;
     args_override_self = true,
     disable_version_flag = true
 )]
-pub struct Cli {
+pub(crate) struct Cli {
     #[command(flatten)]
-    pub global: Global,
+    pub(crate) global: Global,
     #[command(subcommand)]
-    pub command: Command,
+    pub(crate) command: Command,
 }
 
 /// Flags of all commands.
 #[derive(Args, Clone, Debug)]
-pub struct Global {
+pub(crate) struct Global {
     /// How long to wait for a file that is locked by another process (0 waits forever)
     #[arg(value_name = "DURATION", long, global = true, default_value = "10s", value_parser = go::parse_duration)]
-    pub timeout: Duration,
+    pub(crate) timeout: Duration,
     /// Output format: simple, table, json or fields
     #[arg(value_name = "FORMAT", add = words(&["simple", "table", "json", "fields"]), short, long, global = true, default_value = "simple")]
-    pub write_out: String,
+    pub(crate) write_out: String,
     /// Unsafe behaviors of etcd to bring back, such as keep-revision
     #[arg(value_name = "NAMES", long, global = true, env = UnsafeAllow::VARIABLE, default_value = "", hide_default_value = true, hide_env_values = true)]
-    pub unsafe_allow: UnsafeAllow,
+    pub(crate) unsafe_allow: UnsafeAllow,
 }
 
 /// The commands.
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Create the certificates and configuration files for a secure cluster
     Setup(crate::setup::cli::Setup),
     /// Defragment a stopped member's data directory to reclaim disk space
@@ -84,29 +84,29 @@ pub enum Command {
 }
 
 #[derive(Args, Debug)]
-pub struct Defrag {
+pub(crate) struct Defrag {
     /// Path to a Quorate or etcd data directory
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
 }
 
 #[derive(Args, Debug)]
-pub struct Passwd {
+pub(crate) struct Passwd {
     /// Path to the data directory of any voting member
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
 }
 
 #[derive(Args, Debug)]
-pub struct HashKv {
-    pub args: Vec<PathBuf>,
+pub(crate) struct HashKv {
+    pub(crate) args: Vec<PathBuf>,
     /// Highest revision to include (0 for the latest)
     #[arg(value_name = "REVISION", long, default_value = "0", value_parser = grammar::parse_int)]
-    pub rev: i64,
+    pub(crate) rev: i64,
 }
 
 #[derive(Subcommand, Debug)]
-pub enum Snapshot {
+pub(crate) enum Snapshot {
     /// Create a data directory from a snapshot
     Restore(Box<Restore>),
     /// Verify a snapshot's checksum, and print its size and revision
@@ -114,21 +114,21 @@ pub enum Snapshot {
 }
 
 #[derive(Args, Debug)]
-pub struct Status {
-    pub args: Vec<PathBuf>,
+pub(crate) struct Status {
+    pub(crate) args: Vec<PathBuf>,
 }
 
 #[derive(Args, Debug)]
-pub struct Restore {
-    pub args: Vec<PathBuf>,
+pub(crate) struct Restore {
+    pub(crate) args: Vec<PathBuf>,
     #[command(flatten)]
-    pub member: NewMember,
+    pub(crate) member: NewMember,
     /// Skip the snapshot's integrity check. Required for a database file copied from etcd's data directory
     #[arg(long)]
-    pub skip_hash_check: bool,
+    pub(crate) skip_hash_check: bool,
     /// Accepted for compatibility with etcdutl. Has no effect
     #[arg(value_name = "BYTES", long, default_value = "10737418240")]
-    pub initial_memory_map_size: u64,
+    pub(crate) initial_memory_map_size: u64,
 }
 
 const DEFAULT_NAME: &str = "default";
@@ -138,23 +138,23 @@ const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 
 /// The member that a restore creates.
 #[derive(Args, Debug)]
-pub struct NewMember {
+pub(crate) struct NewMember {
     /// Data directory to create [default: NAME.etcd]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub data_dir: Option<PathBuf>,
+    pub(crate) data_dir: Option<PathBuf>,
     /// WAL directory to create [default: inside the data directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub wal_dir: Option<PathBuf>,
+    pub(crate) wal_dir: Option<PathBuf>,
     /// Members of the new cluster and their peer URLs
     #[arg(
         value_name = "NAME=URL,...",
         long,
         default_value = DEFAULT_CLUSTER
     )]
-    pub initial_cluster: String,
+    pub(crate) initial_cluster: String,
     /// Token that distinguishes clusters with the same member names and URLs
     #[arg(value_name = "TOKEN", long, default_value = DEFAULT_TOKEN)]
-    pub initial_cluster_token: String,
+    pub(crate) initial_cluster_token: String,
     /// Peer URLs that other members use to reach this member
     #[arg(
         value_name = "URLS",
@@ -162,24 +162,24 @@ pub struct NewMember {
         default_value = DEFAULT_PEER_URL,
         value_delimiter = ','
     )]
-    pub initial_advertise_peer_urls: Vec<String>,
+    pub(crate) initial_advertise_peer_urls: Vec<String>,
     /// Name of this member
     #[arg(long, default_value = DEFAULT_NAME)]
-    pub name: String,
+    pub(crate) name: String,
     /// Number of revisions to skip. The cluster skips enough by itself, unless the clock is wrong
     #[arg(value_name = "NUMBER", long, default_value = "0")]
-    pub bump_revision: u64,
+    pub(crate) bump_revision: u64,
     /// Mark all earlier revisions as compacted. Required by --bump-revision
     #[arg(long)]
-    pub mark_compacted: bool,
+    pub(crate) mark_compacted: bool,
     /// Storage engine for the new data directory. Must match the server's configuration
     #[arg(value_name = "ENGINE", long, value_parser = Engine::parser(Engines::built_in()), default_value = DEFAULT_ENGINE)]
-    pub storage_backend: Engine,
+    pub(crate) storage_backend: Engine,
 }
 
 impl NewMember {
     /// Returns a flag that differs from its default.
-    pub fn changed_flag(&self) -> Option<&'static str> {
+    pub(crate) fn changed_flag(&self) -> Option<&'static str> {
         let flags = [
             ("--bump-revision", self.bump_revision > 0),
             ("--mark-compacted", self.mark_compacted),
@@ -204,40 +204,40 @@ impl NewMember {
 }
 
 #[derive(Args, Debug)]
-pub struct Migrate {
+pub(crate) struct Migrate {
     /// Path to a Quorate or etcd data directory
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
     /// Target version, 3.5 or newer
     #[arg(long, value_name = "VERSION")]
-    pub target_version: String,
+    pub(crate) target_version: String,
     /// Change the version even if there is no known migration
     #[arg(long)]
-    pub force: bool,
+    pub(crate) force: bool,
 }
 
 #[derive(Args, Debug)]
-pub struct Revert {
+pub(crate) struct Revert {
     /// Path to the Quorate data directory
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
     /// Path to the WAL directory [default: inside the data directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub wal_dir: Option<PathBuf>,
+    pub(crate) wal_dir: Option<PathBuf>,
 }
 
 #[derive(Args, Debug)]
-pub struct Convert {
+pub(crate) struct Convert {
     #[command(flatten)]
-    pub member: Revert,
+    pub(crate) member: Revert,
     /// Storage engine to convert to
     #[arg(long, value_name = "ENGINE", value_parser = Engine::parser(Engines::built_in()))]
-    pub storage_backend: Engine,
+    pub(crate) storage_backend: Engine,
 }
 
 #[derive(Args, Debug)]
-pub struct Completion {
-    pub args: Vec<String>,
+pub(crate) struct Completion {
+    pub(crate) args: Vec<String>,
 }
 
 const GROUPS: &[Group] = &[
@@ -422,7 +422,7 @@ const PAGES: &[Page] = &[
 ];
 
 /// Returns the documentation pages of all commands.
-pub fn pages() -> Vec<Page> {
+pub(crate) fn pages() -> Vec<Page> {
     [
         PAGES,
         crate::setup::cli::PAGES,
@@ -434,7 +434,7 @@ pub fn pages() -> Vec<Page> {
 }
 
 /// Returns the documented form of the grammar, see [`manual`].
-pub fn documented(engines: Engines) -> clap::Command {
+pub(crate) fn documented(engines: Engines) -> clap::Command {
     manual::document(
         &with_engines(Cli::command(), engines).name(program_name()),
         &pages(),
@@ -443,7 +443,7 @@ pub fn documented(engines: Engines) -> clap::Command {
 
 /// Parses a command line, which begins with the name of the program. If it requests help, prints the help and returns a
 /// silent failure with exit code 0. Returns the command and its name.
-pub fn parse(args: Vec<OsString>, engines: Engines) -> Result<(Cli, String)> {
+pub(crate) fn parse(args: Vec<OsString>, engines: Engines) -> Result<(Cli, String)> {
     let args = grammar::accept_version_flag(args);
     let matches = manual::parse(
         &args,
@@ -474,6 +474,6 @@ fn with_engines(command: clap::Command, engines: Engines) -> clap::Command {
 }
 
 /// Returns `etcdutl` if the program is installed under that name, else `quorateutl`.
-pub fn program_name() -> String {
+pub(crate) fn program_name() -> String {
     grammar::program_name("etcdutl", "quorateutl")
 }

@@ -18,7 +18,7 @@ use support::member_dir;
 const RETRY: Duration = Duration::from_millis(50);
 
 /// A data directory of etcd or Quorate.
-pub enum Directory {
+pub(crate) enum Directory {
     /// Data directory of etcd.
     Etcd {
         /// The bbolt file.
@@ -29,7 +29,7 @@ pub enum Directory {
 }
 
 /// The store in a data directory of Quorate.
-pub struct StoreDir {
+pub(crate) struct StoreDir {
     /// A running member locks this directory.
     member: PathBuf,
     path: PathBuf,
@@ -38,7 +38,7 @@ pub struct StoreDir {
 
 impl Directory {
     /// Detects the kind of a data directory.
-    pub fn find(data_dir: &Path, engines: Engines) -> Result<Directory> {
+    pub(crate) fn find(data_dir: &Path, engines: Engines) -> Result<Directory> {
         let failed = |error: io::Error| Failure::error(format!("{}: {error}", data_dir.display()));
         if let Some(database) = snapshot::etcd_database(data_dir).map_err(failed)? {
             return Ok(Directory::Etcd { database });
@@ -65,7 +65,7 @@ impl Directory {
 
 impl StoreDir {
     /// Opens the store. Waits if another process has locked it.
-    pub fn open(&self, timeout: Duration) -> Result<Arc<dyn Backend>> {
+    pub(crate) fn open(&self, timeout: Duration) -> Result<Arc<dyn Backend>> {
         wait(timeout, || match self.engine.open(&self.path) {
             Err(storage::Error::Locked { .. }) => Ok(None),
             Err(error) => Err(Failure::error(error)),
@@ -87,7 +87,11 @@ impl StoreDir {
     }
 
     /// Passes the store to `read`, and changes none of its files. Waits while its member runs.
-    pub fn read<T>(&self, timeout: Duration, read: impl FnOnce(Arc<dyn Backend>) -> Result<T>) -> Result<T> {
+    pub(crate) fn read<T>(
+        &self,
+        timeout: Duration,
+        read: impl FnOnce(Arc<dyn Backend>) -> Result<T>,
+    ) -> Result<T> {
         let _lock = lock(&self.member, FlockOperation::NonBlockingLockShared, timeout)?;
         match crate::shadow::create(&self.path, self.engine) {
             Ok(shadow) => read(self.warn_if_behind(self.engine.open(shadow.path()).map_err(Failure::error)?)),
@@ -103,14 +107,14 @@ impl StoreDir {
 }
 
 /// Opens a database file. Waits if etcd has locked it.
-pub fn open_database(path: &Path, timeout: Duration) -> Result<BboltReader> {
+pub(crate) fn open_database(path: &Path, timeout: Duration) -> Result<BboltReader> {
     let file = lock(path, FlockOperation::NonBlockingLockShared, timeout)?;
     BboltReader::read(file).map_err(database_error)
 }
 
 /// Rewrites a database file without free pages, and with another storage version if one is given. The old file stays
 /// until the new one is durable.
-pub fn replace_database(path: &Path, version: Option<&str>, timeout: Duration) -> Result {
+pub(crate) fn replace_database(path: &Path, version: Option<&str>, timeout: Duration) -> Result {
     let failed =
         |error: io::Error| Failure::error(format!("{}: {}", path.display(), ctl::go::io_error(&error)));
     let file = lock(path, FlockOperation::NonBlockingLockExclusive, timeout)?;
@@ -132,7 +136,7 @@ pub fn replace_database(path: &Path, version: Option<&str>, timeout: Duration) -
 }
 
 /// Locks a file or a directory until the result is dropped.
-pub fn lock(path: &Path, operation: FlockOperation, timeout: Duration) -> Result<File> {
+pub(crate) fn lock(path: &Path, operation: FlockOperation, timeout: Duration) -> Result<File> {
     let failed = |error: io::Error| {
         let reason = ctl::go::io_error(&error);
         Failure::error(format!("open {}: {reason}", path.display()))
@@ -148,7 +152,10 @@ pub fn lock(path: &Path, operation: FlockOperation, timeout: Duration) -> Result
 }
 
 /// Retries until `attempt` returns a value. Returns `None` after the timeout, and waits forever if that is zero.
-pub fn wait<T>(timeout: Duration, mut attempt: impl FnMut() -> Result<Option<T>>) -> Result<Option<T>> {
+pub(crate) fn wait<T>(
+    timeout: Duration,
+    mut attempt: impl FnMut() -> Result<Option<T>>,
+) -> Result<Option<T>> {
     #[expect(clippy::disallowed_methods, reason = "a person waits for this program")]
     let begin = Instant::now();
     loop {
@@ -166,7 +173,7 @@ pub fn wait<T>(timeout: Duration, mut attempt: impl FnMut() -> Result<Option<T>>
     }
 }
 
-pub fn in_use(path: &Path) -> Failure {
+pub(crate) fn in_use(path: &Path) -> Failure {
     Failure::error(format!(
         "{} is in use: stop the server that runs on it, or set a longer --timeout",
         path.display()

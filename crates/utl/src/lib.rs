@@ -27,7 +27,7 @@ use std::process::ExitCode;
 use storage_engines::Engines;
 
 /// Version of etcd with the same command line.
-pub const ETCD_VERSION: &str = "3.7.1";
+pub(crate) const ETCD_VERSION: &str = "3.7.1";
 
 type Result<T = (), E = Failure> = std::result::Result<T, E>;
 

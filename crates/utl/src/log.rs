@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use std::time::SystemTime;
 
 /// Prints time, level, message and fields, separated by tabs.
-pub fn log(level: &str, message: &str, fields: &[(&str, &str)]) {
+pub(crate) fn log(level: &str, message: &str, fields: &[(&str, &str)]) {
     let fields: Vec<String> = fields
         .iter()
         .map(|(name, value)| format!("{}: {}", json_string(name), json_string(value)))

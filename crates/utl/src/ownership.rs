@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use support::member_dir;
 
 /// A directory in which a command may create files, and its owner before that.
-pub struct Ownership {
+pub(crate) struct Ownership {
     path: PathBuf,
     user: Uid,
     group: Gid,
@@ -20,7 +20,7 @@ pub struct Ownership {
 
 impl Ownership {
     /// Returns the directories of a command that belong to another user, if root runs it.
-    pub fn before(command: &Command) -> Vec<Ownership> {
+    pub(crate) fn before(command: &Command) -> Vec<Ownership> {
         let (data_dir, wal_dir) = match command {
             Command::Defrag(flags) => (Some(&flags.data_dir), None),
             Command::Passwd(flags) => (Some(&flags.data_dir), None),
@@ -52,12 +52,12 @@ impl Ownership {
     }
 
     /// Returns the owner of a directory, if that is another user and root runs the command.
-    pub fn of_other_user(dir: &Path) -> Option<Ownership> {
+    pub(crate) fn of_other_user(dir: &Path) -> Option<Ownership> {
         Ownership::of(dir.to_owned(), dir).filter(|_| rustix::process::geteuid().is_root())
     }
 
     /// Returns the same owner for another directory.
-    pub fn at(&self, dir: &Path) -> Ownership {
+    pub(crate) fn at(&self, dir: &Path) -> Ownership {
         Ownership {
             path: dir.to_owned(),
             ..*self
@@ -65,7 +65,7 @@ impl Ownership {
     }
 
     /// Gives root's files in the directory to its owner.
-    pub fn restore(&self) -> Result {
+    pub(crate) fn restore(&self) -> Result {
         let walk = || {
             let direct = rustix::fs::open(&self.path, OFlags::DIRECTORY | OFlags::NOFOLLOW, Mode::empty());
             let is_link = direct.is_err();

@@ -7,16 +7,16 @@ use clap::Args;
 pub(crate) struct Point {
     /// Restore the latest state in the backup
     #[arg(long)]
-    pub latest: bool,
+    pub(crate) latest: bool,
     /// Restore the state at this time, such as 2026-12-18T16:45:00Z, or 10m ago. The time zone defaults to local time
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    pub to_time: Option<u64>,
+    pub(crate) to_time: Option<u64>,
     /// Restore the state as of this revision
     #[arg(long, value_name = "REVISION")]
-    pub to_revision: Option<i64>,
+    pub(crate) to_revision: Option<i64>,
     /// If the requested point is not in the backup, restore the closest earlier one instead of failing
     #[arg(long)]
-    pub accept_loss: bool,
+    pub(crate) accept_loss: bool,
 }
 
 /// The users of a state that is restored from the continuous backup.
@@ -24,7 +24,7 @@ pub(crate) struct Point {
 pub(crate) struct Users {
     /// Also bring back the users, roles and passwords of that state, instead of keeping the newest ones in the backup
     #[arg(long)]
-    pub restore_users: bool,
+    pub(crate) restore_users: bool,
 }
 
 /// Parses a time to milliseconds since 1970.

@@ -5,7 +5,7 @@ use ctl::print::Summary;
 use serde::Serialize;
 use serde_json::json;
 
-pub fn status(status: &snapshot::Status) -> Summary {
+pub(crate) fn status(status: &snapshot::Status) -> Summary {
     let snapshot::Status {
         hash,
         revision,
@@ -27,7 +27,7 @@ pub fn status(status: &snapshot::Status) -> Summary {
     ))
 }
 
-pub fn hash_kv(found: &mvcc::HashKv) -> Summary {
+pub(crate) fn hash_kv(found: &mvcc::HashKv) -> Summary {
     /// Unlike `json!`, keeps the order of the fields.
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]

@@ -17,10 +17,10 @@ use tempfile::TempDir;
 /// upload. An idle cluster uploads nothing, so a time just after its last write could otherwise never be restored.
 const IDLE_MS: u64 = 5000;
 
-pub type OpenStore<'a> = dyn Fn(&Path) -> storage::Result<std::sync::Arc<dyn storage::Backend>> + 'a;
+pub(crate) type OpenStore<'a> = dyn Fn(&Path) -> storage::Result<std::sync::Arc<dyn storage::Backend>> + 'a;
 
 /// Opens the destination of a backup. Fails if it does not exist.
-pub fn open(source: &Source) -> Result<Reader> {
+pub(crate) fn open(source: &Source) -> Result<Reader> {
     let open = || {
         let keys = source.encryption_key_files.iter().map(|file| Key::read(file));
         let keys = keys.collect::<backup::Result<Vec<Key>>>()?;
@@ -40,7 +40,7 @@ pub fn open(source: &Source) -> Result<Reader> {
 
 /// Creates a directory for temporary files in `parent`, or in that of the system. Only its owner can enter it, because
 /// the storage engines choose the modes of their files.
-pub fn temporary_dir(parent: Option<&Path>) -> Result<TempDir> {
+pub(crate) fn temporary_dir(parent: Option<&Path>) -> Result<TempDir> {
     let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
     let dir = tempfile::Builder::new()
         .prefix(".quorate-restore-")
@@ -50,7 +50,7 @@ pub fn temporary_dir(parent: Option<&Path>) -> Result<TempDir> {
 }
 
 /// Returns the means to restore into `dir`.
-pub fn context<'a>(reader: &'a Reader, dir: &'a Path, open_store: &'a OpenStore<'a>) -> Context<'a> {
+pub(crate) fn context<'a>(reader: &'a Reader, dir: &'a Path, open_store: &'a OpenStore<'a>) -> Context<'a> {
     Context {
         reader,
         dir,
@@ -71,7 +71,7 @@ pub fn context<'a>(reader: &'a Reader, dir: &'a Path, open_store: &'a OpenStore<
 }
 
 /// Converts the flags that select a state.
-pub fn request(source: &Source, point: &Point) -> Result<Request> {
+pub(crate) fn request(source: &Source, point: &Point) -> Result<Request> {
     let mut request = Request::new(match (point.latest, point.to_time, point.to_revision) {
         (true, None, None) => Target::Latest,
         (false, Some(time_ms), None) => Target::Time(time_ms),
@@ -87,7 +87,7 @@ pub fn request(source: &Source, point: &Point) -> Result<Request> {
 }
 
 /// Restores a state into a temporary store in `dir`.
-pub fn replay(source: &Source, request: &Request, dir: &Path, engines: Engines) -> Result<Replay> {
+pub(crate) fn replay(source: &Source, request: &Request, dir: &Path, engines: Engines) -> Result<Replay> {
     replay_with(source, request, dir, &|path| {
         Engine::temporary(engines).open(path)
     })
@@ -95,7 +95,7 @@ pub fn replay(source: &Source, request: &Request, dir: &Path, engines: Engines) 
 
 /// Restores the state of a whole cluster into a temporary store in `dir`. It has the newest users, unless the flags ask for
 /// its own.
-pub fn replay_cluster(
+pub(crate) fn replay_cluster(
     source: &Source,
     request: &Request,
     users: &Users,
@@ -116,7 +116,7 @@ pub fn replay_cluster(
 }
 
 /// Says which users a result of [`replay_cluster`] has.
-pub fn describe_users(replay: &Replay, users: &Users) -> String {
+pub(crate) fn describe_users(replay: &Replay, users: &Users) -> String {
     let which = match users.restore_users {
         true => "those of the restored state",
         false => "the newest in the backup",
@@ -158,14 +158,14 @@ fn replay_with(source: &Source, request: &Request, dir: &Path, open_store: &Open
 }
 
 /// Returns the time of day in milliseconds since 1970.
-pub fn now_ms() -> u64 {
+pub(crate) fn now_ms() -> u64 {
     #[expect(clippy::disallowed_methods, reason = "times in a backup are times of day")]
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     now.unwrap_or_default().as_millis() as u64
 }
 
 /// Converts an error, with the exit code of its kind.
-pub fn failure(error: backup::restore::Error) -> Failure {
+pub(crate) fn failure(error: backup::restore::Error) -> Failure {
     match error {
         backup::restore::Error::Local(_) => Failure::io(error),
         _ => Failure::error(error),

@@ -48,11 +48,11 @@ pub struct LostTail {
 /// A position in the files of a log.
 #[derive(Clone, Copy)]
 pub(crate) struct End {
-    pub sequence: u64,
-    pub seed: ChecksumSeed,
-    pub offset: u64,
+    pub(crate) sequence: u64,
+    pub(crate) seed: ChecksumSeed,
+    pub(crate) offset: u64,
     /// Term and index of the last entry before it.
-    pub last: (u64, u64),
+    pub(crate) last: (u64, u64),
 }
 
 /// The open file.
@@ -65,7 +65,7 @@ pub(crate) struct PersistRecord {
 
 impl End {
     /// Returns the end of a log whose last segment has records up to `offset`.
-    pub fn of(tail: &Segment, offset: u64, log: &Recovered) -> End {
+    pub(crate) fn of(tail: &Segment, offset: u64, log: &Recovered) -> End {
         let last = log.entries.last().map(|entry| (entry.term, entry.index));
         End {
             sequence: tail.sequence,
@@ -94,7 +94,7 @@ pub(crate) fn lost_tail(file: &dyn File, end: End, running_crc: u32) -> Option<L
 impl PersistRecord {
     /// Opens or creates the file, and compares it with the `end` that was read. Returns no file on a full disk, because a
     /// member must still start there.
-    pub fn open(
+    pub(crate) fn open(
         dir: &dyn Dir,
         end: End,
         running_crc: u32,
@@ -130,7 +130,7 @@ impl PersistRecord {
     }
 
     /// Records that the log is synced up to `end`.
-    pub fn write(&mut self, dir: &dyn Dir, end: End, hard_state: &[u8]) -> Result<()> {
+    pub(crate) fn write(&mut self, dir: &dyn Dir, end: End, hard_state: &[u8]) -> Result<()> {
         self.writes += 1;
         let is_missing = || {
             dir.open(NAME)
@@ -148,7 +148,7 @@ impl PersistRecord {
     }
 
     /// Records durably that the log, which ends at `end`, has lost entries. Fails on a full disk too.
-    pub fn write_loss(&mut self, end: End, lost: &LostTail) -> Result<()> {
+    pub(crate) fn write_loss(&mut self, end: End, lost: &LostTail) -> Result<()> {
         self.lost = Some(lost.last);
         let bytes = encode(
             End {

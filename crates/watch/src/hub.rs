@@ -227,7 +227,7 @@ impl Hub {
 
 impl Shared {
     /// Updates the state, then wakes the affected tasks, and the driver if it has work to do.
-    pub fn update<T>(&self, update: impl FnOnce(&mut State, &mut Vec<Waker>) -> T) -> T {
+    pub(crate) fn update<T>(&self, update: impl FnOnce(&mut State, &mut Vec<Waker>) -> T) -> T {
         let mut wakers = Vec::new();
         let (result, has_work) = {
             let mut state = self.state.lock();
@@ -248,7 +248,7 @@ impl Shared {
     }
 
     /// Like [`Shared::update`], but does not wake the driver. Used by the driver itself.
-    pub fn with_state<T>(&self, update: impl FnOnce(&mut State, &mut Vec<Waker>) -> T) -> T {
+    pub(crate) fn with_state<T>(&self, update: impl FnOnce(&mut State, &mut Vec<Waker>) -> T) -> T {
         let mut wakers = Vec::new();
         let result = update(&mut self.state.lock(), &mut wakers);
         wakers.into_iter().for_each(Waker::wake);
@@ -265,7 +265,7 @@ impl Shared {
     }
 
     /// Records that the queue of a stream has room again.
-    pub fn has_room(&self, stream: u64) {
+    pub(crate) fn has_room(&self, stream: u64) {
         self.unblocked_streams.lock().push(stream);
         self.wake_driver();
     }

@@ -76,7 +76,6 @@ mod stats;
 mod stream;
 mod sync;
 
-#[doc(hidden)]
 pub use bugs::WatchBug;
 pub use error::Error;
 pub use hub::Hub;

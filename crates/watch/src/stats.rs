@@ -26,24 +26,24 @@ pub(crate) struct EventCounters {
 }
 
 impl EventCounters {
-    pub fn queued(&self, events: usize) {
+    pub(crate) fn queued(&self, events: usize) {
         self.queued.fetch_add(events as u64, Ordering::Relaxed);
     }
 
-    pub fn dequeued(&self, events: usize) {
+    pub(crate) fn dequeued(&self, events: usize) {
         self.dequeued.fetch_add(events as u64, Ordering::Relaxed);
     }
 
     /// Removes the events of a closed stream, which are neither queued nor sent.
-    pub fn dropped(&self, events: usize) {
+    pub(crate) fn dropped(&self, events: usize) {
         self.queued.fetch_sub(events as u64, Ordering::Relaxed);
     }
 
-    pub fn dequeued_total(&self) -> u64 {
+    pub(crate) fn dequeued_total(&self) -> u64 {
         self.dequeued.load(Ordering::Relaxed)
     }
 
-    pub fn pending(&self) -> u64 {
+    pub(crate) fn pending(&self) -> u64 {
         let dequeued = self.dequeued.load(Ordering::Relaxed);
         self.queued.load(Ordering::Relaxed).saturating_sub(dequeued)
     }

@@ -31,22 +31,22 @@ pub(crate) struct Reader<'a>(pub &'a [u8]);
 /// An AlgorithmIdentifier.
 #[derive(Clone, Copy)]
 pub(crate) struct Algorithm<'a> {
-    pub oid: &'a [u8],
+    pub(crate) oid: &'a [u8],
     /// With tag and length. Empty if absent.
-    pub parameters: &'a [u8],
+    pub(crate) parameters: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub fn is_at(&self, tag: u8) -> bool {
+    pub(crate) fn is_at(&self, tag: u8) -> bool {
         self.0.first() == Some(&tag)
     }
 
     /// Reads a value of any type, and returns its tag and content.
-    pub fn any(&mut self) -> Option<(u8, &'a [u8])> {
+    pub(crate) fn any(&mut self) -> Option<(u8, &'a [u8])> {
         let (&[tag, first], rest) = self.0.split_first_chunk()?;
         // X.509 has no tags of several bytes.
         if tag & 0x1f == 0x1f {
@@ -67,24 +67,24 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a value with this tag, and returns its content.
-    pub fn take(&mut self, tag: u8) -> Option<&'a [u8]> {
+    pub(crate) fn take(&mut self, tag: u8) -> Option<&'a [u8]> {
         self.is_at(tag).then(|| self.any())?.map(|(_, content)| content)
     }
 
     /// Reads a value with this tag, and returns a reader for the values in it.
-    pub fn enter(&mut self, tag: u8) -> Option<Reader<'a>> {
+    pub(crate) fn enter(&mut self, tag: u8) -> Option<Reader<'a>> {
         self.take(tag).map(Reader)
     }
 
     /// Reads a value with this tag, and returns it with tag and length.
-    pub fn whole(&mut self, tag: u8) -> Option<&'a [u8]> {
+    pub(crate) fn whole(&mut self, tag: u8) -> Option<&'a [u8]> {
         let before = self.0;
         self.take(tag)?;
         Some(&before[..before.len() - self.0.len()])
     }
 
     /// Calls `read` if the next value has this tag. Returns `Some(None)` if it does not.
-    pub fn optional<T>(
+    pub(crate) fn optional<T>(
         &mut self,
         tag: u8,
         read: impl FnOnce(&mut Self, u8) -> Option<T>,
@@ -96,12 +96,12 @@ impl<'a> Reader<'a> {
     }
 
     /// Calls `read` until all values are read.
-    pub fn all<T>(mut self, mut read: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+    pub(crate) fn all<T>(mut self, mut read: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
         std::iter::from_fn(|| (!self.is_empty()).then(|| read(&mut self))).collect()
     }
 
     /// Reads a BOOLEAN DEFAULT FALSE.
-    pub fn flag(&mut self) -> Option<bool> {
+    pub(crate) fn flag(&mut self) -> Option<bool> {
         match self.optional(BOOLEAN, Self::take)? {
             None | Some([0]) => Some(false),
             Some([0xff]) => Some(true),
@@ -110,14 +110,14 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads an integer of any size, and returns it in two's complement.
-    pub fn integer(&mut self, tag: u8) -> Option<&'a [u8]> {
+    pub(crate) fn integer(&mut self, tag: u8) -> Option<&'a [u8]> {
         let content = self.take(tag)?;
         let is_padded = matches!(content, [0, 0..=0x7f, ..] | [0xff, 0x80..=0xff, ..]);
         (!content.is_empty() && !is_padded).then_some(content)
     }
 
     /// Reads an integer of at most 64 bits.
-    pub fn small_integer(&mut self, tag: u8) -> Option<i64> {
+    pub(crate) fn small_integer(&mut self, tag: u8) -> Option<i64> {
         let (first, rest) = self
             .integer(tag)
             .filter(|bytes| bytes.len() <= 8)?
@@ -127,32 +127,32 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads an integer above zero, and returns it without leading zeros.
-    pub fn positive(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn positive(&mut self) -> Option<&'a [u8]> {
         let bytes = self.integer(INTEGER).filter(|bytes| bytes[0] < 0x80)?;
         Some(without_leading_zeros(bytes)).filter(|bytes| !bytes.is_empty())
     }
 
     /// Reads an object identifier. As in Go, each of its numbers must fit into 31 bits.
-    pub fn oid(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn oid(&mut self) -> Option<&'a [u8]> {
         let fits = |arc: &[u8]| arc.len() < 5 || (arc.len() == 5 && arc[0] < 0x88);
         self.long_oid().filter(|oid| arcs(oid).all(fits))
     }
 
     /// Reads an object identifier with numbers of any size.
-    pub fn long_oid(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn long_oid(&mut self) -> Option<&'a [u8]> {
         let oid = self.take(OID)?;
         (*oid.last()? < 0x80 && arcs(oid).all(|arc| arc[0] != 0x80)).then_some(oid)
     }
 
     /// Reads a bit string, and returns its bytes and the number of unused bits in the last one.
-    pub fn bits(&mut self) -> Option<(&'a [u8], u8)> {
+    pub(crate) fn bits(&mut self) -> Option<(&'a [u8], u8)> {
         let (&unused, bytes) = self.take(BIT_STRING)?.split_first()?;
         let zeros = bytes.last().map_or(0, |last| last.trailing_zeros().min(7));
         (u32::from(unused) <= zeros).then_some((bytes, unused))
     }
 
     /// Reads a bit string that holds a key or a signature. Like Go, shifts unused bits out.
-    pub fn aligned_bits(&mut self) -> Option<Vec<u8>> {
+    pub(crate) fn aligned_bits(&mut self) -> Option<Vec<u8>> {
         let (bytes, unused) = self.bits()?;
         let pairs = std::iter::once(&0).chain(bytes).zip(bytes);
         let shift = |(high, low): (&u8, &u8)| (u16::from_be_bytes([*high, *low]) >> unused) as u8;
@@ -160,7 +160,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads an AlgorithmIdentifier.
-    pub fn algorithm(&mut self) -> Option<Algorithm<'a>> {
+    pub(crate) fn algorithm(&mut self) -> Option<Algorithm<'a>> {
         let mut fields = self.enter(SEQUENCE)?;
         let oid = fields.oid()?;
         let parameters = match fields.0.first() {

@@ -23,7 +23,7 @@ pub(super) struct Clients {
 
 /// Use of one client, over all its connections.
 pub(super) struct Client {
-    pub name: ClientName,
+    pub(crate) name: ClientName,
     limits: Limits,
     requests: Option<Rate>,
     bytes: Option<Rate>,
@@ -38,7 +38,7 @@ struct Used {
 }
 
 impl Clients {
-    pub fn new() -> Clients {
+    pub(crate) fn new() -> Clients {
         Clients {
             clients: HashMap::new(),
             sweep_at: SWEEP_MIN,
@@ -46,7 +46,7 @@ impl Clients {
     }
 
     /// Returns a client, which is kept while the result is in use.
-    pub fn get(&mut self, name: ClientName, options: &Options, now: Instant) -> Arc<Client> {
+    pub(crate) fn get(&mut self, name: ClientName, options: &Options, now: Instant) -> Arc<Client> {
         if let Some(client) = self.clients.get(&name) {
             return Arc::clone(client);
         }
@@ -99,13 +99,13 @@ impl Client {
     }
 
     /// Returns whether a request would have to wait.
-    pub fn is_throttled(&self, now: Instant) -> bool {
+    pub(crate) fn is_throttled(&self, now: Instant) -> bool {
         let waits = self.waits(&mut self.used.lock(), now);
         waits.iter().any(|wait| !wait.is_zero())
     }
 
     /// Counts a request, and returns the time until its turn. Rejects it if that is above `delay_max`.
-    pub fn request(&self, now: Instant, delay_max: Duration) -> Result<Duration, Exceeded> {
+    pub(crate) fn request(&self, now: Instant, delay_max: Duration) -> Result<Duration, Exceeded> {
         if self.requests.is_none() && self.bytes.is_none() {
             return Ok(Duration::ZERO);
         }
@@ -137,7 +137,7 @@ impl Client {
     }
 
     /// Counts bytes that were received or sent.
-    pub fn charge(&self, bytes: u64) {
+    pub(crate) fn charge(&self, bytes: u64) {
         if let Some(rate) = self.bytes
             && let Some(bucket) = &mut self.used.lock().bytes
         {
@@ -146,7 +146,7 @@ impl Client {
     }
 
     /// Counts a watch until [`end_watches`](Self::end_watches), also if it exceeds the limit.
-    pub fn begin_watch(&self) -> Result<(), Exceeded> {
+    pub(crate) fn begin_watch(&self) -> Result<(), Exceeded> {
         let mut used = self.used.lock();
         used.watches += 1;
         match self.limits.watches > 0 && used.watches > self.limits.watches {
@@ -155,12 +155,12 @@ impl Client {
         }
     }
 
-    pub fn end_watches(&self, count: u64) {
+    pub(crate) fn end_watches(&self, count: u64) {
         self.used.lock().watches -= count;
     }
 
     /// Returns whether a violation should be logged. Then it is not for a while.
-    pub fn should_report(&self, now: Instant) -> bool {
+    pub(crate) fn should_report(&self, now: Instant) -> bool {
         let mut used = self.used.lock();
         let is_due = used
             .reported

@@ -54,14 +54,14 @@ pub(crate) enum Limit {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("quorate: too many {}: {client} is limited to {value} {} (limits.{})", .limit.subject(), .limit.unit(), .limit.setting())]
 pub(crate) struct Exceeded {
-    pub limit: Limit,
-    pub value: u64,
-    pub client: ClientName,
+    pub(crate) limit: Limit,
+    pub(crate) value: u64,
+    pub(crate) client: ClientName,
 }
 
 impl Options {
     /// Returns whether any client has a limit.
-    pub fn has_limits(&self) -> bool {
+    pub(crate) fn has_limits(&self) -> bool {
         let listed = self.users.values().chain(self.certificates.values());
         let mut all = listed.chain(self.addresses.values()).chain([&self.default]);
         all.any(|limits| *limits != Limits::default())
@@ -100,10 +100,10 @@ fn rate(per_second: u64, burst: u64) -> Option<Rate> {
 }
 
 impl Limit {
-    pub const ALL: [Limit; 3] = [Limit::Requests, Limit::Bytes, Limit::Watches];
+    pub(crate) const ALL: [Limit; 3] = [Limit::Requests, Limit::Bytes, Limit::Watches];
 
     /// Returns the label in metrics.
-    pub fn subject(self) -> &'static str {
+    pub(crate) fn subject(self) -> &'static str {
         match self {
             Limit::Requests => "requests",
             Limit::Bytes => "bytes",
@@ -120,7 +120,7 @@ impl Limit {
     }
 
     /// Returns the key in the configuration file.
-    pub fn setting(self) -> &'static str {
+    pub(crate) fn setting(self) -> &'static str {
         match self {
             Limit::Requests => "requests-per-second",
             Limit::Bytes => "bytes-per-second",

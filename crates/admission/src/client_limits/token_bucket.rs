@@ -9,9 +9,9 @@ const DEBT_TIME: f64 = 10.0;
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(super) struct Rate {
     /// Tokens that are added per second. Positive.
-    pub per_second: f64,
+    pub(crate) per_second: f64,
     /// Tokens that the bucket can hold.
-    pub burst: f64,
+    pub(crate) burst: f64,
 }
 
 /// Tokens at a point in time.
@@ -23,7 +23,7 @@ pub(super) struct TokenBucket {
 
 impl TokenBucket {
     /// Creates a full bucket.
-    pub fn new(rate: Rate, now: Instant) -> TokenBucket {
+    pub(crate) fn new(rate: Rate, now: Instant) -> TokenBucket {
         TokenBucket {
             tokens: rate.burst,
             updated: now,
@@ -31,19 +31,19 @@ impl TokenBucket {
     }
 
     /// Returns the time until the bucket has this many tokens.
-    pub fn time_until(&mut self, tokens: f64, rate: Rate, now: Instant) -> Duration {
+    pub(crate) fn time_until(&mut self, tokens: f64, rate: Rate, now: Instant) -> Duration {
         self.refill(rate, now);
         Duration::from_secs_f64((tokens - self.tokens).max(0.0) / rate.per_second)
     }
 
     /// Takes tokens for something that has happened, or will. The bucket can go into debt, but never for longer than ten
     /// seconds: one large response should not lock a client out.
-    pub fn charge(&mut self, tokens: f64, rate: Rate) {
+    pub(crate) fn charge(&mut self, tokens: f64, rate: Rate) {
         self.tokens = (self.tokens - tokens).max(-DEBT_TIME * rate.per_second);
     }
 
     /// Returns whether the bucket has been unused for long enough to be full, like a new one.
-    pub fn is_full(&self, rate: Rate, now: Instant) -> bool {
+    pub(crate) fn is_full(&self, rate: Rate, now: Instant) -> bool {
         self.after(rate, now) >= rate.burst
     }
 

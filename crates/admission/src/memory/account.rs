@@ -107,13 +107,11 @@ impl MemoryAccount {
     }
 
     /// Lowers the limit by as many bytes as `taken` has at any time, but at most by half. Only the first call counts.
-    #[doc(hidden)]
     pub fn share_with(&self, taken: Arc<AtomicUsize>) {
         self.shared.get_or_init(|| taken);
     }
 
     /// Gives clients less while the bytes that the process has `used` are close to `limit`. Only the first call counts.
-    #[doc(hidden)]
     pub fn keep_process_within(&self, limit: usize, used: fn() -> Option<usize>) {
         self.headroom.get_or_init(|| Headroom::new(limit, used));
     }
@@ -220,7 +218,6 @@ impl MemoryAccount {
     }
 
     /// Returns the reporter for this and the other limits of the server.
-    #[doc(hidden)]
     pub fn saturation(&self) -> &Saturation {
         &self.saturation
     }

@@ -95,7 +95,7 @@ impl OpenCharges {
 
 impl Activity {
     /// Registers a charge and returns its number.
-    pub fn begin(&self, now: Instant) -> u64 {
+    pub(crate) fn begin(&self, now: Instant) -> u64 {
         let mut charges = self.charges.lock();
         if charges.started.len() == RECENT_CHARGES_MAX {
             let (number, started) = (charges.first, charges.started.pop_front().flatten());
@@ -107,7 +107,7 @@ impl Activity {
     }
 
     /// Removes a charge.
-    pub fn end(&self, number: u64) {
+    pub(crate) fn end(&self, number: u64) {
         let mut charges = self.charges.lock();
         match number
             .checked_sub(charges.first)
@@ -123,18 +123,18 @@ impl Activity {
     }
 
     /// Counts a new call.
-    pub fn begin_call(&self) {
+    pub(crate) fn begin_call(&self) {
         self.calls.fetch_add(1, Ordering::Relaxed);
         self.open_calls.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Returns the number of calls that have begun since the last time.
-    pub fn take_calls(&self) -> usize {
+    pub(crate) fn take_calls(&self) -> usize {
         self.calls.swap(0, Ordering::Relaxed)
     }
 
     /// Counts the end of a call.
-    pub fn end_call(&self) {
+    pub(crate) fn end_call(&self) {
         self.open_calls.fetch_sub(1, Ordering::Relaxed);
     }
 
@@ -157,7 +157,7 @@ impl Activity {
     }
 
     /// Returns how long the connection has held data without reading any.
-    pub fn stalled(&self, now: Instant) -> Duration {
+    pub(crate) fn stalled(&self, now: Instant) -> Duration {
         let charges = self.charges.lock();
         let until = charges.next_turn.map_or(now, |due| due.min(now));
         let since = charges
@@ -187,17 +187,17 @@ impl Activity {
     }
 
     /// Tells the connection to close.
-    pub fn evict(&self) {
+    pub(crate) fn evict(&self) {
         self.is_evicted.store(true, Ordering::Release);
         self.changed.notify_waiters();
     }
 
-    pub fn is_evicted(&self) -> bool {
+    pub(crate) fn is_evicted(&self) -> bool {
         self.is_evicted.load(Ordering::Acquire)
     }
 
     /// Resolves once the connection must close. Must run on the thread that serves the connection.
-    pub async fn evicted(&self, now: fn() -> Instant) {
+    pub(crate) async fn evicted(&self, now: fn() -> Instant) {
         let task = Task::new(self);
         loop {
             let changed = self.changed.notified();

@@ -13,7 +13,6 @@ use std::sync::Arc;
 const STEP: usize = 8 << 10;
 
 /// Follows the send queue of one connection. The caller asks the kernel for its size.
-#[doc(hidden)]
 pub struct Backlog {
     connection: Arc<ConnectionMemory>,
     charge: Option<Charge>,

@@ -44,19 +44,16 @@ impl Charge {
     }
 
     /// Notes that the data is on the move, so that its connection does not count as stalled.
-    #[doc(hidden)]
     pub fn note_progress(&self) {
         self.restart_in(Duration::ZERO);
     }
 
     /// Notes that a request has arrived in full. Its client now waits for the member, and has not stalled.
-    #[doc(hidden)]
     pub fn note_complete(&self) {
         self.restart_in(HANDLING_TIME);
     }
 
     /// Holds the charge of a request while the member handles it. However long that takes, its client has not stalled.
-    #[doc(hidden)]
     pub async fn hold_during<T>(self, handling: impl Future<Output = T>) -> T {
         let mut handling = std::pin::pin!(handling);
         loop {
@@ -68,7 +65,6 @@ impl Charge {
     }
 
     /// Like [`ConnectionMemory::begin_work`].
-    #[doc(hidden)]
     pub fn begin_work(&self) -> Work {
         self.connection.begin_work()
     }

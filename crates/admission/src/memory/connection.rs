@@ -37,7 +37,6 @@ pub struct CallCharge {
 
 impl CallCharge {
     /// Also charges a part of the request that the call keeps while it waits, unless that part is small.
-    #[doc(hidden)]
     pub fn add(&mut self, bytes: usize) -> Result<(), Status> {
         if bytes >= SMALL_BYTES {
             self.connection.take(bytes, self.connection.call_claim())?;
@@ -55,7 +54,6 @@ impl Drop for CallCharge {
 }
 
 /// The member prepares a response. Until this is dropped, the connection does not count as stalled.
-#[doc(hidden)]
 pub struct Work(Arc<Activity>);
 
 impl Drop for Work {
@@ -95,7 +93,6 @@ impl ConnectionMemory {
     }
 
     /// Charges [`UNREAD_BYTES`] for a stream whose handler has just taken a small message.
-    #[doc(hidden)]
     pub fn charge_window(self: &Arc<Self>) -> Result<Charge, Status> {
         self.claim(UNREAD_BYTES, Claim::Window)
     }
@@ -107,14 +104,12 @@ impl ConnectionMemory {
 
     /// Charges data that was charged a moment ago in another form, such as an encoded response. Cannot fail, because
     /// another client must not take the memory in between.
-    #[doc(hidden)]
     pub fn transfer(self: &Arc<Self>, bytes: usize) -> Arc<Charge> {
         let taken = self.take(bytes, Claim::Transfer).map_or(0, |()| bytes);
         Arc::new(Charge::new(Arc::clone(self), self.begin(), taken))
     }
 
     /// Like [`track_chunks`](Self::track_chunks), with a [`transfer`](Self::transfer).
-    #[doc(hidden)]
     pub fn transfer_chunks(self: &Arc<Self>, chunks: &mut VecDeque<Bytes>) {
         let bytes = chunks.iter().map(Bytes::len).sum();
         if bytes >= SMALL_BYTES
@@ -173,7 +168,6 @@ impl ConnectionMemory {
     }
 
     /// Returns the most that all clients together may use.
-    #[doc(hidden)]
     pub fn limit(&self) -> usize {
         self.account.limit()
     }
@@ -230,7 +224,6 @@ impl ConnectionMemory {
     }
 
     /// Returns whether the client has stopped reading.
-    #[doc(hidden)]
     pub fn is_stalled(&self) -> bool {
         self.stalled() >= STALLED_AFTER
     }
@@ -240,14 +233,12 @@ impl ConnectionMemory {
     }
 
     /// Begins work that the client waits for. It must not depend on the client or on free memory.
-    #[doc(hidden)]
     pub fn begin_work(&self) -> Work {
         self.activity.begin_work();
         Work(Arc::clone(&self.activity))
     }
 
     /// Returns whether buffers that only save work are about to run out of memory.
-    #[doc(hidden)]
     pub fn is_scarce(&self) -> bool {
         self.account.reserved() > self.limit() / 4
     }

@@ -11,12 +11,12 @@ pub(super) const STALLED_AFTER: Duration = Duration::from_secs(3);
 /// Memory of one connection, as the account sees it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Holding {
-    pub id: u64,
+    pub(crate) id: u64,
     /// Connections from one address share their fate. `None` for Unix sockets.
-    pub client: Option<IpAddr>,
-    pub bytes: usize,
+    pub(crate) client: Option<IpAddr>,
+    pub(crate) bytes: usize,
     /// Time for which the connection has held data without reading any.
-    pub stalled: Duration,
+    pub(crate) stalled: Duration,
 }
 
 /// Chooses connections to close so that `needed` bytes become free for the connection `requester`. Returns `None` if the

@@ -13,7 +13,6 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const CREDIT_TIME: Duration = Duration::from_millis(500);
 
 /// Memory of one queue of a connection.
-#[doc(hidden)]
 pub struct QueueCharge {
     connection: Arc<ConnectionMemory>,
     charge: Mutex<Option<Charge>>,

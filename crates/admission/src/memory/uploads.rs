@@ -44,7 +44,6 @@ impl Drop for Place<'_> {
 
 impl ConnectionMemory {
     /// Waits until a request that has arrived in part can be charged for all of its `bytes`.
-    #[doc(hidden)]
     pub async fn charge_upload(
         self: Arc<Self>,
         part: Option<Charge>,

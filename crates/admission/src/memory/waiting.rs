@@ -41,7 +41,6 @@ pub(super) struct Turns {
 impl ConnectionMemory {
     /// Runs a read with memory that it is charged to. If that runs out, waits for its turn and runs it again. The caller
     /// must [`transfer`](Self::transfer) the charge to the result.
-    #[doc(hidden)]
     pub async fn read_in_turn<T, E, F>(
         self: &Arc<Self>,
         read: impl Fn(Arc<dyn ReadMemory>) -> F,
@@ -71,7 +70,6 @@ impl ConnectionMemory {
     }
 
     /// Like [`charge`](Self::charge), but waits while the memory is busy.
-    #[doc(hidden)]
     pub async fn charge_in_turn(self: Arc<Self>, bytes: usize) -> Result<Charge, Status> {
         if let Ok(charge) = self.claim(bytes, Claim::Free) {
             return Ok(charge);

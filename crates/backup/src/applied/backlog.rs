@@ -17,7 +17,7 @@ pub(crate) struct Backlog {
 
 impl Backlog {
     /// Records that the member has applied the log up to `index`.
-    pub fn applied(&mut self, now: Duration, index: u64) {
+    pub(crate) fn applied(&mut self, now: Duration, index: u64) {
         if index <= self.last {
             return;
         }
@@ -30,7 +30,7 @@ impl Backlog {
     }
 
     /// Records that the destination has the log up to `index`.
-    pub fn stored(&mut self, index: u64) {
+    pub(crate) fn stored(&mut self, index: u64) {
         self.last = self.last.max(index);
         while self.marks.front().is_some_and(|(last, _)| *last <= index) {
             self.marks.pop_front();
@@ -38,7 +38,7 @@ impl Backlog {
     }
 
     /// Returns the time of the oldest entry that the destination lacks.
-    pub fn since(&self) -> Option<Duration> {
+    pub(crate) fn since(&self) -> Option<Duration> {
         self.marks.front().map(|(_, since)| *since)
     }
 }

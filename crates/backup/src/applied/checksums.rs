@@ -15,7 +15,7 @@ pub(crate) struct Checksums {
 }
 
 impl Checksums {
-    pub fn new(count_max: usize) -> Checksums {
+    pub(crate) fn new(count_max: usize) -> Checksums {
         Checksums {
             first: 0,
             sums: VecDeque::new(),
@@ -25,7 +25,7 @@ impl Checksums {
     }
 
     /// Adds the checksum at an entry. Keeps those from `needed` on, even beyond the limit.
-    pub fn push(&mut self, (index, term): (u64, u64), sum: u32, has_command: bool, needed: u64) {
+    pub(crate) fn push(&mut self, (index, term): (u64, u64), sum: u32, has_command: bool, needed: u64) {
         if !has_command {
             self.add_unanchored(index, term);
         }
@@ -56,13 +56,13 @@ impl Checksums {
     }
 
     /// Returns whether the checksum in a name is evidence for or against a history.
-    pub fn is_evidence(&self, index: u64, link: u32) -> bool {
+    pub(crate) fn is_evidence(&self, index: u64, link: u32) -> bool {
         let first = self.unanchored.partition_point(|(at, _)| *at < index);
         let mut same = self.unanchored.range(first..).take_while(|(at, _)| *at == index);
         link != 0 && same.all(|(_, sum)| *sum != link)
     }
 
-    pub fn at(&self, index: u64) -> Option<u32> {
+    pub(crate) fn at(&self, index: u64) -> Option<u32> {
         let at = usize::try_from(index.checked_sub(self.first)?).ok()?;
         self.sums.get(at).copied()
     }

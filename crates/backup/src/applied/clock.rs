@@ -22,7 +22,7 @@ pub(crate) struct SteadyClock {
 
 impl SteadyClock {
     /// Returns the time for the backup. `now` is monotonic, `time_ms` the time of day.
-    pub fn read(&mut self, now: Duration, time_ms: u64) -> u64 {
+    pub(crate) fn read(&mut self, now: Duration, time_ms: u64) -> u64 {
         if let Some((then, then_ms)) = self.accepted {
             let expected = then_ms + now.saturating_sub(then).as_millis() as u64;
             let jump_ms = expected.abs_diff(time_ms);
@@ -39,7 +39,7 @@ impl SteadyClock {
     }
 
     /// Records the times that this clock and that of the destination showed at an upload.
-    pub fn compare(&mut self, own_ms: u64, stored_ms: u64) {
+    pub(crate) fn compare(&mut self, own_ms: u64, stored_ms: u64) {
         let agrees = own_ms.abs_diff(stored_ms) <= SKEW_MAX_MS;
         if self.agrees.replace(agrees).is_none() && !agrees {
             tracing::warn!(
@@ -51,7 +51,7 @@ impl SteadyClock {
     }
 
     /// Returns whether the clock of the destination agrees.
-    pub fn is_confirmed(&self) -> bool {
+    pub(crate) fn is_confirmed(&self) -> bool {
         self.agrees == Some(true)
     }
 }

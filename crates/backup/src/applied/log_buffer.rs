@@ -69,7 +69,7 @@ pub struct Segment {
 
 impl Segment {
     /// Returns the number of bytes.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.parts.iter().map(Bytes::len).sum()
     }
 
@@ -155,12 +155,12 @@ impl LogBuffer {
     }
 
     /// Returns the index of the newest entry; 0 if there never was one.
-    pub fn last(&self) -> u64 {
+    pub(crate) fn last(&self) -> u64 {
         self.last
     }
 
     /// Returns whether the buffer has all entries from `index` on, of which there may be none yet.
-    pub fn reaches_back_to(&self, index: u64) -> bool {
+    pub(crate) fn reaches_back_to(&self, index: u64) -> bool {
         let first = match self.blocks.front() {
             Some(block) => block.first,
             None if self.open.bytes.is_empty() => self.last + 1,
@@ -205,7 +205,7 @@ impl LogBuffer {
 
     /// Releases the log up to `index`, which the destination has. Keeps the block with the entry at
     /// `index`, because another member needs its checksum to continue the log.
-    pub fn release(&mut self, index: u64) {
+    pub(crate) fn release(&mut self, index: u64) {
         while self.blocks.front().is_some_and(|block| block.last < index)
             && let Some(block) = self.blocks.pop_front()
         {

@@ -33,35 +33,35 @@ pub struct RestorablePoint {
 /// Findings of the uploader. They age by themselves, so that an uploader that has died cannot report health.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Health {
-    pub restorable: Option<RestorablePoint>,
+    pub(crate) restorable: Option<RestorablePoint>,
     /// Time at which the end of the log was last restorable; `None` while it is. The start of the member at first.
-    pub broken_since: Option<Duration>,
+    pub(crate) broken_since: Option<Duration>,
     /// Age of the gap at `broken_since`, from the names of the objects behind it.
-    pub broken_before: Duration,
+    pub(crate) broken_before: Duration,
     /// Timelines between which a restore asks for a choice, and the time since which it does.
-    pub contest: Option<([Timeline; 2], Duration)>,
+    pub(crate) contest: Option<([Timeline; 2], Duration)>,
     /// Time between two uploads, for which a write waits even if all works.
-    pub interval: Duration,
+    pub(crate) interval: Duration,
     /// Start of the last complete listing that succeeded.
-    pub listed: Duration,
-    pub is_uploading: bool,
+    pub(crate) listed: Duration,
+    pub(crate) is_uploading: bool,
     /// Last error of the log or of a listing, until such a request succeeds.
-    pub error: Option<String>,
+    pub(crate) error: Option<String>,
     /// Last error of a base snapshot, until one succeeds.
-    pub snapshot_error: Option<String>,
+    pub(crate) snapshot_error: Option<String>,
     /// Time of the last update.
-    pub updated: Duration,
+    pub(crate) updated: Duration,
 }
 
 pub(crate) struct State {
-    pub buffer: Mutex<LogBuffer>,
-    pub clock: Mutex<SteadyClock>,
-    pub timing: Mutex<Timing>,
-    pub health: Mutex<Health>,
+    pub(crate) buffer: Mutex<LogBuffer>,
+    pub(crate) clock: Mutex<SteadyClock>,
+    pub(crate) timing: Mutex<Timing>,
+    pub(crate) health: Mutex<Health>,
 }
 
 impl State {
-    pub fn new(buffer_bytes_max: usize) -> State {
+    pub(crate) fn new(buffer_bytes_max: usize) -> State {
         State {
             buffer: Mutex::new(LogBuffer::new(buffer_bytes_max)),
             clock: Mutex::default(),
@@ -74,7 +74,7 @@ impl State {
     }
 
     /// Adds applied entries: index, term, and the command if they have one.
-    pub fn append<'a>(
+    pub(crate) fn append<'a>(
         &self,
         now: Duration,
         entries: impl IntoIterator<Item = (u64, u64, Option<&'a [u8]>)>,
@@ -99,7 +99,7 @@ impl State {
 
     /// Returns for how long a write has not been restorable, or the destination has not been checked.
     #[seeded_bug(UploadBug::PendingFreezes, now.saturating_sub(since) => health.updated.saturating_sub(since))]
-    pub fn pending(&self, now: Duration) -> Duration {
+    pub(crate) fn pending(&self, now: Duration) -> Duration {
         let waiting = self.buffer.lock().backlog.since();
         let health = self.health.lock();
         let age = |since: Option<Duration>| since.map_or(Duration::ZERO, |since| now.saturating_sub(since));
@@ -111,7 +111,7 @@ impl State {
     }
 
     /// Returns a message for operators if the backup is not up to date.
-    pub fn problem(&self, now: Duration) -> Option<String> {
+    pub(crate) fn problem(&self, now: Duration) -> Option<String> {
         let (pending, health) = (self.pending(now), self.health.lock().clone());
         if let Some(([one, other], _)) = health.contest {
             return Some(format!(

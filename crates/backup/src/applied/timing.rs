@@ -13,18 +13,18 @@ const RUNS_MAX: usize = 4096;
 #[derive(Clone, Copy)]
 pub(crate) struct Barrier {
     /// Applied index at its end.
-    pub index: u64,
-    pub started: Duration,
-    pub started_ms: u64,
+    pub(crate) index: u64,
+    pub(crate) started: Duration,
+    pub(crate) started_ms: u64,
 }
 
 /// Consecutive entries that may have been applied late.
 #[derive(Clone, Copy)]
 pub(crate) struct Late {
-    pub first: u64,
-    pub last: u64,
+    pub(crate) first: u64,
+    pub(crate) last: u64,
     /// They were committed after this time of day; 0 if it is unknown.
-    pub since_ms: u64,
+    pub(crate) since_ms: u64,
 }
 
 #[derive(Default)]
@@ -37,22 +37,22 @@ pub(crate) struct Timing {
 }
 
 impl Timing {
-    pub fn confirm(&mut self, barrier: Barrier) {
+    pub(crate) fn confirm(&mut self, barrier: Barrier) {
         self.barriers = [Some(barrier), self.barriers[0]];
     }
 
-    pub fn switch_off(&mut self) {
+    pub(crate) fn switch_off(&mut self) {
         self.is_off = true;
         self.runs.clear();
     }
 
     /// Returns whether an entry that is applied now gets the time of its commit.
-    pub fn is_current(&self, now: Duration) -> bool {
+    pub(crate) fn is_current(&self, now: Duration) -> bool {
         self.is_off || self.barriers[0].is_some_and(|barrier| now <= barrier.started + DELAY_MAX)
     }
 
     /// Records that entries were applied.
-    pub fn applied(&mut self, now: Duration, first: u64, last: u64) {
+    pub(crate) fn applied(&mut self, now: Duration, first: u64, last: u64) {
         let bound = self
             .barriers
             .iter()
@@ -74,7 +74,7 @@ impl Timing {
     }
 
     /// Returns the smallest range with all late entries from `first` to `last`.
-    pub fn late(&self, first: u64, last: u64) -> Option<Late> {
+    pub(crate) fn late(&self, first: u64, last: u64) -> Option<Late> {
         let mut runs = self
             .runs
             .iter()
@@ -88,7 +88,7 @@ impl Timing {
     }
 
     /// Forgets the entries that the destination has.
-    pub fn release(&mut self, index: u64) {
+    pub(crate) fn release(&mut self, index: u64) {
         self.runs.retain(|run| run.last > index);
     }
 }

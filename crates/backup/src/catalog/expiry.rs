@@ -10,11 +10,11 @@ use support::seeded_bugs::seeded_bug;
 #[non_exhaustive]
 pub struct SnapshotEvidence {
     /// Time for which it is known to have existed, by a monotonic clock.
-    pub seen_for: Duration,
+    pub(crate) seen_for: Duration,
     /// Time at which it was stored, by the clock of the destination.
-    pub stored_ms: Option<u64>,
+    pub(crate) stored_ms: Option<u64>,
     /// An attempt to read it has failed, so it cannot replace older objects.
-    pub is_unreadable: bool,
+    pub(crate) is_unreadable: bool,
 }
 
 /// Objects that no state within the retention needs, provided that `base` can be read.

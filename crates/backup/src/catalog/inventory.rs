@@ -25,12 +25,12 @@ pub(crate) enum Verdict {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Known {
     /// Time at which this member learned of it.
-    pub seen: Duration,
+    pub(crate) seen: Duration,
     /// Size and time at the destination; `None` until a listing shows it.
-    pub listed: Option<(u64, u64)>,
-    pub read: Option<(Verdict, Duration)>,
+    pub(crate) listed: Option<(u64, u64)>,
+    pub(crate) read: Option<(Verdict, Duration)>,
     /// Whether the key of this member can read it; `None` until that is checked.
-    pub has_key: Option<bool>,
+    pub(crate) has_key: Option<bool>,
     /// Start of the last listing that showed it.
     confirmed: Duration,
 }
@@ -38,36 +38,36 @@ pub(crate) struct Known {
 /// The contents of one timeline, without damaged objects.
 #[derive(Default, Debug)]
 pub(crate) struct Contents {
-    pub objects: TimelineObjects,
+    pub(crate) objects: TimelineObjects,
     /// Segment with the highest index.
-    pub tail: Option<SegmentName>,
+    pub(crate) tail: Option<SegmentName>,
     /// Newest unbroken range.
-    pub range: Option<RestorableRange>,
+    pub(crate) range: Option<RestorableRange>,
     /// Includes damaged objects, because the selection of a restore does.
-    pub extent: Option<Extent>,
+    pub(crate) extent: Option<Extent>,
     /// The key of this member cannot read all objects of the newest state.
-    pub lacks_key: bool,
+    pub(crate) lacks_key: bool,
     /// Objects of the newest state whose key is unknown, oldest first.
-    pub unchecked: Vec<Item>,
+    pub(crate) unchecked: Vec<Item>,
     /// Newest list of the members.
-    pub members: Option<MembersName>,
+    pub(crate) members: Option<MembersName>,
     /// Newest base snapshot, even a damaged one.
-    pub newest: Option<SnapshotName>,
+    pub(crate) newest: Option<SnapshotName>,
     /// An operator waits for a base snapshot.
-    pub is_requested: bool,
+    pub(crate) is_requested: bool,
     /// The time goes back after the newest base snapshot.
-    pub goes_back: bool,
+    pub(crate) goes_back: bool,
     /// Latest time at which the destination stored an object, by its clock.
-    pub stored_ms: u64,
+    pub(crate) stored_ms: u64,
 }
 
 #[derive(Default)]
 pub(crate) struct Inventory {
-    pub items: BTreeMap<Item, Known>,
-    pub timelines: BTreeMap<Timeline, Contents>,
-    pub usage: Usage,
+    pub(crate) items: BTreeMap<Item, Known>,
+    pub(crate) timelines: BTreeMap<Timeline, Contents>,
+    pub(crate) usage: Usage,
     /// The timelines, lowest rank first.
-    pub ranked: Vec<Timeline>,
+    pub(crate) ranked: Vec<Timeline>,
 }
 
 impl Known {
@@ -78,26 +78,26 @@ impl Known {
         }
     }
 
-    pub fn verdict(&self) -> Option<Verdict> {
+    pub(crate) fn verdict(&self) -> Option<Verdict> {
         self.read.map(|(verdict, _)| verdict)
     }
 }
 
 impl Contents {
     /// Returns the index of the last entry in the log; 0 if there is none.
-    pub fn last(&self) -> u64 {
+    pub(crate) fn last(&self) -> u64 {
         self.tail.map_or(0, |tail| tail.last)
     }
 
     /// Returns the highest index of a segment or snapshot.
-    pub fn end(&self) -> Option<u64> {
+    pub(crate) fn end(&self) -> Option<u64> {
         self.tail
             .map(|tail| tail.last)
             .max(self.newest.map(|name| name.index))
     }
 
     /// Returns the time below which later entries must not be.
-    pub fn end_ms(&self) -> u64 {
+    pub(crate) fn end_ms(&self) -> u64 {
         let snapshot = self.newest.filter(|name| name.index >= self.last());
         let tail_ms = self.tail.map_or(0, |tail| tail.time_ms);
         tail_ms.max(snapshot.map_or(0, |name| name.time_ms))
@@ -107,7 +107,7 @@ impl Contents {
 impl Inventory {
     /// Adds a listing that began at `started`. If it `is_complete`, removes the objects that it lacks.
     #[seeded_bug(UploadBug::IgnoresLostObjects, self.items.retain(..) => ())]
-    pub fn listed(&mut self, now: Duration, started: Duration, rows: &[Listed], is_complete: bool) {
+    pub(crate) fn listed(&mut self, now: Duration, started: Duration, rows: &[Listed], is_complete: bool) {
         for row in rows {
             let known = self.items.entry(row.item).or_insert(Known::new(now));
             if known.listed.is_some_and(|(bytes, _)| bytes != row.bytes) {
@@ -131,28 +131,28 @@ impl Inventory {
     }
 
     /// Adds an object whose upload the destination has confirmed.
-    pub fn stored(&mut self, now: Duration, item: Item) {
+    pub(crate) fn stored(&mut self, now: Duration, item: Item) {
         let mut known = Known::new(now);
         known.has_key = Some(true);
         self.items.insert(item, known);
         self.summarize();
     }
 
-    pub fn deleted(&mut self, items: &[Item]) {
+    pub(crate) fn deleted(&mut self, items: &[Item]) {
         for item in items {
             self.items.remove(item);
         }
         self.summarize();
     }
 
-    pub fn read(&mut self, now: Duration, item: Item, verdict: Verdict) {
+    pub(crate) fn read(&mut self, now: Duration, item: Item, verdict: Verdict) {
         if let Some(known) = self.items.get_mut(&item) {
             known.read = Some((verdict, now));
         }
         self.summarize();
     }
 
-    pub fn keys_checked(&mut self, items: &[Item], unreadable: &[Item]) {
+    pub(crate) fn keys_checked(&mut self, items: &[Item], unreadable: &[Item]) {
         for item in items {
             if let Some(known) = self.items.get_mut(item) {
                 known.has_key = Some(!unreadable.contains(item));
@@ -162,13 +162,13 @@ impl Inventory {
     }
 
     /// Returns the timeline of the highest rank with a snapshot or a segment, and its last index.
-    pub fn top(&self) -> Option<(Timeline, u64)> {
+    pub(crate) fn top(&self) -> Option<(Timeline, u64)> {
         let mut ranked = self.ranked.iter().rev();
         ranked.find_map(|timeline| Some((*timeline, self.timelines[timeline].end()?)))
     }
 
     /// Returns the timeline that a restore of the newest state prefers, and those that could be meant instead.
-    pub fn candidates(&self) -> Option<(Extent, Vec<(Extent, Conflict)>)> {
+    pub(crate) fn candidates(&self) -> Option<(Extent, Vec<(Extent, Conflict)>)> {
         let ranked = self.ranked.iter().rev();
         let mut extents = ranked.filter_map(|timeline| self.timelines[timeline].extent);
         let newest = extents.next()?;
@@ -177,7 +177,7 @@ impl Inventory {
     }
 
     /// Returns two timelines between which a restore of the newest state asks for a choice. Prefers `own`.
-    pub fn contest(&self, own: Option<Timeline>) -> Option<[Timeline; 2]> {
+    pub(crate) fn contest(&self, own: Option<Timeline>) -> Option<[Timeline; 2]> {
         let (newest, others) = self.candidates()?;
         let other = others.iter().map(|(other, _)| other.timeline);
         let other = other.max_by_key(|other| Some(*other) == own)?;
@@ -185,7 +185,7 @@ impl Inventory {
     }
 
     /// Returns whether a restore of the newest state uses this timeline without a choice.
-    pub fn is_undisputed(&self, timeline: Timeline) -> bool {
+    pub(crate) fn is_undisputed(&self, timeline: Timeline) -> bool {
         self.candidates()
             .is_some_and(|(newest, others)| newest.timeline == timeline && others.is_empty())
     }

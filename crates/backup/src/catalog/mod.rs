@@ -115,7 +115,7 @@ impl TimelineObjects {
     }
 
     /// Returns the time of the newest object.
-    pub fn newest_ms(&self) -> u64 {
+    pub(crate) fn newest_ms(&self) -> u64 {
         let snapshots = self.snapshots.iter().map(|snapshot| snapshot.time_ms);
         let segments = self.segments.iter().map(|segment| segment.time_ms);
         snapshots.chain(segments).max().unwrap_or_default()

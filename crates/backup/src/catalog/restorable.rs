@@ -84,7 +84,7 @@ impl TimelineObjects {
     }
 
     /// Returns the range with the state at `index`.
-    pub fn restorable_range_at(&self, index: u64) -> Option<RestorableRange> {
+    pub(crate) fn restorable_range_at(&self, index: u64) -> Option<RestorableRange> {
         let mut ranges = self.restorable_ranges().into_iter();
         ranges.find(|range| (range.base.index..=range.last_index).contains(&index))
     }

@@ -17,14 +17,14 @@ pub struct Usage(BTreeMap<Timeline, Marks>);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Marks {
-    pub foundings: Vec<u128>,
+    pub(crate) foundings: Vec<u128>,
     /// Highest index of a claim; 0 if there is none.
-    pub claimed: u64,
+    pub(crate) claimed: u64,
     /// Time of the operator's last choice of it; 0 if there is none.
     chosen_ms: u64,
     /// Highest rank of another history that existed while its cluster was running.
     outlives_ms: Option<u64>,
-    pub forks: Vec<Timeline>,
+    pub(crate) forks: Vec<Timeline>,
     continues: Vec<(Timeline, u64)>,
     untimed: Vec<Untimed>,
 }
@@ -34,11 +34,11 @@ pub(crate) struct Marks {
 #[non_exhaustive]
 pub struct Extent {
     /// The timeline.
-    pub timeline: Timeline,
+    pub(crate) timeline: Timeline,
     /// The oldest base snapshot.
-    pub begin: Point,
+    pub(crate) begin: Point,
     /// The newest state, restorable or not.
-    pub end: Point,
+    pub(crate) end: Point,
 }
 
 /// The reason why a timeline does not replace one of a lower rank.
@@ -75,12 +75,12 @@ pub(crate) fn compare_foundings(first: Option<u128>, second: Option<u128>) -> Re
 }
 
 impl Marks {
-    pub fn founding(&self) -> Option<u128> {
+    pub(crate) fn founding(&self) -> Option<u128> {
         self.foundings.first().copied()
     }
 
     /// Returns whether the timeline is known to belong to another founding.
-    pub fn is_foreign(&self, founding: Option<u128>) -> bool {
+    pub(crate) fn is_foreign(&self, founding: Option<u128>) -> bool {
         let mut foundings = self.foundings.iter();
         foundings.any(|id| compare_foundings(founding, Some(*id)) == Relation::Diverged)
     }
@@ -124,7 +124,7 @@ impl Usage {
     }
 
     /// Returns the position of a timeline in the order in which they replace each other. The first part is a time.
-    pub fn rank(&self, timeline: Timeline) -> (u64, Timeline) {
+    pub(crate) fn rank(&self, timeline: Timeline) -> (u64, Timeline) {
         (timeline.started_ms.max(self.marks(timeline).chosen_ms), timeline)
     }
 
@@ -141,7 +141,7 @@ impl Usage {
     }
 
     /// Returns whether the cluster of `timeline` was running after `later` had replaced it.
-    pub fn outlives(&self, timeline: Timeline, later: Timeline) -> bool {
+    pub(crate) fn outlives(&self, timeline: Timeline, later: Timeline) -> bool {
         self.marks(timeline).outlives_ms >= Some(self.rank(later).0)
     }
 
@@ -208,7 +208,7 @@ impl Usage {
     }
 
     /// Returns the index of the newest claim. The log should have all entries before it.
-    pub fn claimed(&self, timeline: Timeline) -> u64 {
+    pub(crate) fn claimed(&self, timeline: Timeline) -> u64 {
         self.marks(timeline).claimed
     }
 

@@ -17,7 +17,7 @@ pub(crate) struct CredentialsFile {
 }
 
 impl CredentialsFile {
-    pub fn new(path: PathBuf, profile: &str) -> CredentialsFile {
+    pub(crate) fn new(path: PathBuf, profile: &str) -> CredentialsFile {
         CredentialsFile {
             path,
             profile: profile.to_owned(),

@@ -11,9 +11,9 @@ use std::time::UNIX_EPOCH;
 /// A file or an object in a listing.
 pub(crate) struct Row {
     /// Relative to the destination.
-    pub path: String,
-    pub bytes: u64,
-    pub stored_ms: u64,
+    pub(crate) path: String,
+    pub(crate) bytes: u64,
+    pub(crate) stored_ms: u64,
 }
 
 /// The files of one folder, and the paths of its folders.

@@ -131,11 +131,11 @@ pub(crate) fn is_permanent(error: &Error) -> bool {
 pub(crate) struct Task<T>(JoinHandle<Result<T>>);
 
 impl<T: Send + 'static> Task<T> {
-    pub fn spawn(work: impl Future<Output = Result<T>> + Send + 'static) -> Task<T> {
+    pub(crate) fn spawn(work: impl Future<Output = Result<T>> + Send + 'static) -> Task<T> {
         Task(tokio::spawn(work))
     }
 
-    pub async fn join(mut self) -> Result<T> {
+    pub(crate) async fn join(mut self) -> Result<T> {
         (&mut self.0).await.map_err(|error| Error::Io(error.into()))?
     }
 }

@@ -32,7 +32,7 @@ pub(crate) struct Connector {
 
 impl Connector {
     /// Trusts the certificates in `ca_bundle`, or else those of the system.
-    pub fn new(ca_bundle: Option<PathBuf>) -> Result<Connector> {
+    pub(crate) fn new(ca_bundle: Option<PathBuf>) -> Result<Connector> {
         let tls = Tls {
             trusted_ca: ca_bundle,
             ..Tls::default()

@@ -282,7 +282,7 @@ impl Destination {
     }
 
     /// Reads a small object.
-    pub async fn get(&self, object: &Object) -> Result<Bytes> {
+    pub(crate) async fn get(&self, object: &Object) -> Result<Bytes> {
         collect(self.stream(object).await?.1).await
     }
 

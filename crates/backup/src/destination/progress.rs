@@ -19,17 +19,17 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub fn advance(&self) {
+    pub(crate) fn advance(&self) {
         self.has_advanced.store(true, Relaxed);
     }
 
     /// Returns whether the operation has advanced since the last call.
-    pub fn has_advanced(&self) -> bool {
+    pub(crate) fn has_advanced(&self) -> bool {
         self.has_advanced.swap(false, Relaxed) || self.is_local.load(Relaxed)
     }
 
     /// Waits for work of this member. The hash of a large store can take longer than any request.
-    pub async fn locally<T>(&self, work: impl Future<Output = T>) -> T {
+    pub(crate) async fn locally<T>(&self, work: impl Future<Output = T>) -> T {
         self.is_local.store(true, Relaxed);
         let result = work.await;
         self.is_local.store(false, Relaxed);
@@ -38,12 +38,12 @@ impl Progress {
     }
 
     /// Ends a wait of [`Progress::locally`] whose future was dropped.
-    pub fn cancel(&self) {
+    pub(crate) fn cancel(&self) {
         self.is_local.store(false, Relaxed);
     }
 
     /// Waits for an upload. The time that a slow link needs for its bytes does not count as a stall.
-    pub async fn sending<T>(&self, bytes: u64, upload: impl Future<Output = T>) -> T {
+    pub(crate) async fn sending<T>(&self, bytes: u64, upload: impl Future<Output = T>) -> T {
         let mut upload = std::pin::pin!(upload);
         match self
             .locally(tokio::time::timeout(transfer_time(bytes), &mut upload))

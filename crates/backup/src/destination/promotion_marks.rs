@@ -10,7 +10,7 @@ fn name(founding: u128) -> String {
 
 impl Destination {
     /// Returns the content of the mark that replaces a founding, if there is one.
-    pub async fn promotion_mark(&self, founding: u128, key: Option<&Key>) -> Result<Option<Vec<u8>>> {
+    pub(crate) async fn promotion_mark(&self, founding: u128, key: Option<&Key>) -> Result<Option<Vec<u8>>> {
         let name = name(founding);
         let sealed = match self.store.get().get(&self.path(&name)).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
@@ -24,7 +24,12 @@ impl Destination {
     }
 
     /// Stores the mark that replaces a founding.
-    pub async fn put_promotion_mark(&self, founding: u128, content: &[u8], key: Option<&Key>) -> Result<()> {
+    pub(crate) async fn put_promotion_mark(
+        &self,
+        founding: u128,
+        content: &[u8],
+        key: Option<&Key>,
+    ) -> Result<()> {
         let name = name(founding);
         let mut sealer = Sealer::new(Vec::new(), &name, key)?;
         sealer.write_all(content)?;

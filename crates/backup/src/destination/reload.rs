@@ -28,7 +28,7 @@ impl fmt::Debug for Reloading {
 impl Reloading {
     /// Opens the storage.
     #[cfg(any(test, feature = "cloud"))]
-    pub fn new(
+    pub(crate) fn new(
         files: Vec<PathBuf>,
         open: impl Fn() -> Result<Store> + Send + Sync + 'static,
     ) -> Result<Reloading> {
@@ -40,7 +40,7 @@ impl Reloading {
     }
 
     /// Wraps storage that depends on no file.
-    pub fn fixed(store: Store) -> Reloading {
+    pub(crate) fn fixed(store: Store) -> Reloading {
         Reloading {
             files: Vec::new(),
             current: Mutex::new((Vec::new(), store.clone())),
@@ -49,7 +49,7 @@ impl Reloading {
     }
 
     /// Returns the storage for the newest valid files.
-    pub fn get(&self) -> Store {
+    pub(crate) fn get(&self) -> Store {
         let found = versions(&self.files);
         let mut current = self.current.lock();
         if current.0 != found {

@@ -12,15 +12,15 @@ use support::varint;
 /// The next segment of a timeline. It can begin after the index of the claim, which leaves a gap.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Claim {
-    pub name: SegmentName,
+    pub(crate) name: SegmentName,
     /// Index and time of each entry whose time differs from that before. Empty if no segment follows, because only a base
     /// snapshot has the entries.
-    pub times: Vec<(u64, u64)>,
+    pub(crate) times: Vec<(u64, u64)>,
 }
 
 impl Claim {
     /// Proposes a segment. Its times do not decrease, and are at least `floor_ms` and otherwise at most `now_ms`.
-    pub fn new(segment: &Segment, member: u64, floor_ms: u64, now_ms: u64) -> Claim {
+    pub(crate) fn new(segment: &Segment, member: u64, floor_ms: u64, now_ms: u64) -> Claim {
         let (mut times, mut time_ms) = (Vec::new(), floor_ms);
         for entry in entries(segment) {
             let before = time_ms;
@@ -41,7 +41,7 @@ impl Claim {
     }
 
     /// Returns the claimed entries with their times, or `None` if `segment` lacks one.
-    pub fn content(&self, segment: &Segment) -> Option<Bytes> {
+    pub(crate) fn content(&self, segment: &Segment) -> Option<Bytes> {
         let (mut out, mut times) = (Vec::with_capacity(segment.bytes()), self.times.iter().peekable());
         let (mut next, mut time_ms) = (self.name.first, self.times.first()?.1);
         let claimed = self.name.first..=self.name.last;
@@ -62,7 +62,7 @@ impl Claim {
     }
 
     /// Returns the name of the segment, a line break, and the differences between the indexes and times as varints.
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = format!("{}\n", self.name).into_bytes();
         let mut before = (0, 0);
         for &(index, time_ms) in &self.times {
@@ -73,7 +73,7 @@ impl Claim {
         out
     }
 
-    pub fn decode(bytes: &[u8]) -> Option<Claim> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Claim> {
         let end = bytes.iter().position(|byte| *byte == b'\n')?;
         let name = str::from_utf8(&bytes[..end]).ok()?.parse().ok()?;
         let (mut at, mut times, mut last) = (end + 1, Vec::new(), (0u64, 0u64));

@@ -27,7 +27,7 @@ pub(crate) fn encode(out: &mut Vec<u8>, index: u64, term: u64, time_ms: u64, com
 }
 
 /// Decodes the entries of a log segment, which must have consecutive indexes.
-pub fn decode_entries(object: &str, bytes: &Bytes) -> Result<Vec<Entry>> {
+pub(crate) fn decode_entries(object: &str, bytes: &Bytes) -> Result<Vec<Entry>> {
     let mut entries: Vec<Entry> = Vec::new();
     let mut at = 0;
     while at < bytes.len() {

@@ -18,8 +18,8 @@ use crate::{Object, SegmentName, SnapshotName, Timeline};
 /// Name of an object of any kind.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Item {
-    pub timeline: Timeline,
-    pub kind: Kind,
+    pub(crate) timeline: Timeline,
+    pub(crate) kind: Kind,
 }
 
 /// Name of an object in its timeline. Kinds have the order of their paths, except for the last two.
@@ -44,38 +44,38 @@ pub(crate) enum Kind {
 /// Entries that were committed between two times, and have later times in the log.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Untimed {
-    pub first: u64,
-    pub last: u64,
-    pub from_ms: u64,
-    pub to_ms: u64,
+    pub(crate) first: u64,
+    pub(crate) last: u64,
+    pub(crate) from_ms: u64,
+    pub(crate) to_ms: u64,
 }
 
 /// Name of a list of the members. The greatest one is valid.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct MembersName {
     /// Applied index of the uploader.
-    pub index: u64,
+    pub(crate) index: u64,
     /// Orders the lists of one index.
-    pub serial: u32,
+    pub(crate) serial: u32,
     /// Checksum of the key's ID and the content.
-    pub sum: u32,
+    pub(crate) sum: u32,
 }
 
 /// A row of a listing.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Listed {
-    pub item: Item,
-    pub bytes: u64,
+    pub(crate) item: Item,
+    pub(crate) bytes: u64,
     /// Time at which it was stored, by the clock of the destination.
-    pub stored_ms: u64,
+    pub(crate) stored_ms: u64,
 }
 
 impl Kind {
-    pub fn is_partial(self) -> bool {
+    pub(crate) fn is_partial(self) -> bool {
         matches!(self, Kind::PartialSegment(..) | Kind::PartialSnapshot(..))
     }
 
-    pub fn of(self, timeline: Timeline) -> Item {
+    pub(crate) fn of(self, timeline: Timeline) -> Item {
         Item { timeline, kind: self }
     }
 }
@@ -91,7 +91,7 @@ impl From<Object> for Item {
 
 impl Item {
     /// Returns the path, relative to the destination.
-    pub fn path(&self) -> String {
+    pub(crate) fn path(&self) -> String {
         let timeline = self.timeline;
         match self.kind {
             Kind::Chosen(time_ms) => format!("{timeline}/chosen/{time_ms}"),
@@ -116,7 +116,7 @@ impl Item {
     }
 
     /// Parses a path. Returns `None` for other files.
-    pub fn parse(path: &str) -> Option<Item> {
+    pub(crate) fn parse(path: &str) -> Option<Item> {
         if let Some(object) = Object::parse(path) {
             return Some(object.into());
         }

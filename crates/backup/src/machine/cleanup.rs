@@ -35,12 +35,12 @@ pub(super) struct Cleanup {
 
 impl Cleanup {
     /// Makes both lanes look at the inventory again.
-    pub fn wake(&mut self) {
+    pub(crate) fn wake(&mut self) {
         self.is_due = [true; 2];
     }
 
     /// Starts reads and deletions. Only the member that uploads calls this, with the timeline that it uploads to.
-    pub fn poll(&mut self, facts: &Facts, lanes: &mut Lanes, timeline: Timeline, contents: &Contents) {
+    pub(crate) fn poll(&mut self, facts: &Facts, lanes: &mut Lanes, timeline: Timeline, contents: &Contents) {
         // A member that does not know its founding cannot tell whether a marked timeline is its own.
         let is_marked = !facts.inventory.usage.marks(timeline).foundings.is_empty();
         if is_marked && !facts.is_own(timeline) {
@@ -83,7 +83,7 @@ impl Cleanup {
         Some(Operation::Verify(item))
     }
 
-    pub fn deleted(&mut self, lanes: &mut Lanes, lane: Lane, count: usize) {
+    pub(crate) fn deleted(&mut self, lanes: &mut Lanes, lane: Lane, count: usize) {
         self.wake();
         if lane == Lane::Tidy && count < DELETE_MAX {
             lanes.pause(lane, TIDY_INTERVAL);

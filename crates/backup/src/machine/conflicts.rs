@@ -31,7 +31,7 @@ pub(super) struct Conflicts {
 
 impl Conflicts {
     /// Finds the timelines in use that a new one, with a snapshot at `index`, must not replace without a choice.
-    pub fn of_new_timeline(facts: &Facts, history: &History, index: u64) -> Conflicts {
+    pub(crate) fn of_new_timeline(facts: &Facts, history: &History, index: u64) -> Conflicts {
         let mut timelines = facts.inventory.timelines.iter();
         // An operator has created this cluster, and means it to replace the others.
         let is_new =
@@ -53,14 +53,14 @@ impl Conflicts {
 
     /// Returns a mark that the new timeline needs before its first snapshot.
     #[seeded_bug(HistoryBug::ForkReplacesParent, return None)]
-    pub fn missing_fork(&self, facts: &Facts, timeline: Timeline) -> Option<Kind> {
+    pub(crate) fn missing_fork(&self, facts: &Facts, timeline: Timeline) -> Option<Kind> {
         let stored = &facts.inventory.usage.marks(timeline).forks;
         let missing = self.forks.iter().find(|other| !stored.contains(other));
         missing.copied().map(Kind::Fork)
     }
 
     /// Stores the mark that relates the timeline of this member to another one, if such a mark is missing.
-    pub fn poll(
+    pub(crate) fn poll(
         &mut self,
         facts: &Facts,
         history: &History,

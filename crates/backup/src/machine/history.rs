@@ -24,15 +24,15 @@ pub(super) type Checkpoint = (u64, u32);
 /// End of the log in the timeline of this member. It never moves back, even if objects disappear.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Position {
-    pub timeline: Timeline,
+    pub(crate) timeline: Timeline,
     /// Index of the next claim.
-    pub next: u64,
+    pub(crate) next: u64,
     /// The timeline has the history of this member up to here.
-    pub proven: Checkpoint,
+    pub(crate) proven: Checkpoint,
     /// Time of the entry before `next`.
-    pub floor_ms: u64,
+    pub(crate) floor_ms: u64,
     /// Time at which the destination had no entry from `next` on.
-    pub checked: Duration,
+    pub(crate) checked: Duration,
 }
 
 /// The decision to leave the timeline. The machine then resets all parts that depend on the timeline.
@@ -96,17 +96,17 @@ pub(super) fn compare_log(facts: &Facts, newest_first: impl Iterator<Item = Chec
 }
 
 impl History {
-    pub fn position(&self) -> Option<Position> {
+    pub(crate) fn position(&self) -> Option<Position> {
         self.position
     }
 
     /// Returns the contents of the timeline of this member.
-    pub fn contents<'a>(&self, facts: &'a Facts) -> Option<&'a Contents> {
+    pub(crate) fn contents<'a>(&self, facts: &'a Facts) -> Option<&'a Contents> {
         facts.inventory.timelines.get(&self.position?.timeline)
     }
 
     /// Compares the log of this member with that of a timeline.
-    pub fn standing(&self, facts: &Facts, timeline: Timeline) -> Standing {
+    pub(crate) fn standing(&self, facts: &Facts, timeline: Timeline) -> Standing {
         if facts.is_foreign(timeline) {
             return Standing::Diverged;
         }
@@ -128,14 +128,14 @@ impl History {
     }
 
     /// Returns the last index of a timeline's log, if this member has all of that log.
-    pub fn proven_end(&self, facts: &Facts, timeline: Timeline) -> Option<u64> {
+    pub(crate) fn proven_end(&self, facts: &Facts, timeline: Timeline) -> Option<u64> {
         let last = facts.inventory.timelines.get(&timeline)?.last();
         matches!(self.standing(facts, timeline), Standing::Proven((index, _)) if index >= last)
             .then_some(last)
     }
 
     /// Extends the proof for the timeline of this member.
-    pub fn prove(&mut self, facts: &Facts) -> Result<(), Exit> {
+    pub(crate) fn prove(&mut self, facts: &Facts) -> Result<(), Exit> {
         let Some(mut position) = self.position else {
             return Ok(());
         };
@@ -162,7 +162,7 @@ impl History {
     }
 
     /// Returns the timeline of the highest rank above the present one that provably has the log of this member.
-    pub fn find_timeline(&self, facts: &Facts) -> Option<Timeline> {
+    pub(crate) fn find_timeline(&self, facts: &Facts) -> Option<Timeline> {
         let usage = &facts.inventory.usage;
         let current = self.position.map(|position| usage.rank(position.timeline));
         let higher = facts.inventory.ranked.iter().rev().copied();
@@ -191,7 +191,7 @@ impl History {
     }
 
     /// Records that this member must not return to its timeline, or to those of a lower rank.
-    pub fn leave(&mut self, facts: &Facts, exit: Exit) {
+    pub(crate) fn leave(&mut self, facts: &Facts, exit: Exit) {
         let Some(position) = self.position else { return };
         let (reason, proven) = match exit {
             Exit::Unproven(reason) => (reason, position.proven.0),
@@ -206,7 +206,7 @@ impl History {
     }
 
     /// Moves to the beginning of another timeline.
-    pub fn enter(&mut self, timeline: Option<Timeline>) {
+    pub(crate) fn enter(&mut self, timeline: Option<Timeline>) {
         (self.doubted, self.claim) = (None, None);
         self.position = timeline.map(|timeline| Position {
             timeline,
@@ -218,7 +218,7 @@ impl History {
     }
 
     /// Moves the position behind the objects of a listing that began at `started`. Returns whether the log has grown.
-    pub fn advance(&mut self, facts: &Facts, started: Duration) -> bool {
+    pub(crate) fn advance(&mut self, facts: &Facts, started: Duration) -> bool {
         let contents = self.contents(facts);
         let Some(position) = &mut self.position else {
             return false;
@@ -236,13 +236,13 @@ impl History {
 
     /// Compares the log of this member with a claim that it has read. A copy of this member has the same ID, so only the
     /// checksum shows whose claim it is.
-    pub fn compare_claim(&mut self, facts: &Facts, name: &SegmentName) -> Result<(), Exit> {
+    pub(crate) fn compare_claim(&mut self, facts: &Facts, name: &SegmentName) -> Result<(), Exit> {
         self.claim = Some((name.last, name.link));
         self.prove(facts)
     }
 
     /// Moves the position behind a claim. `created` is the start of the request, if this member has created the claim.
-    pub fn pass_claim(&mut self, name: &SegmentName, created: Option<Duration>) {
+    pub(crate) fn pass_claim(&mut self, name: &SegmentName, created: Option<Duration>) {
         let Some(position) = &mut self.position else {
             return;
         };

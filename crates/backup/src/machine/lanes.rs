@@ -21,10 +21,10 @@ const BARRIER_RETRY: Duration = Duration::from_millis(250);
 pub(super) const STOP_RETRY: Duration = Duration::from_millis(250);
 
 pub(super) struct Lanes {
-    pub now: Duration,
+    pub(crate) now: Duration,
     lanes: [LaneState; Lane::ALL.len()],
     /// Decisions that the caller has not received yet.
-    pub actions: Vec<Action>,
+    pub(crate) actions: Vec<Action>,
     pub(super) notices: Vec<Notice>,
 }
 
@@ -39,13 +39,13 @@ struct LaneState {
 }
 
 pub(super) struct Running {
-    pub operation: Operation,
-    pub started: Duration,
+    pub(crate) operation: Operation,
+    pub(crate) started: Duration,
     progressed: Duration,
 }
 
 impl Lanes {
-    pub fn new(options: &Options) -> Lanes {
+    pub(crate) fn new(options: &Options) -> Lanes {
         let state = |lane| {
             let (first, limit) = match lane {
                 Lane::Snapshot => (SNAPSHOT_RETRY, SNAPSHOT_RETRY),
@@ -70,7 +70,7 @@ impl Lanes {
         }
     }
 
-    pub fn start(&mut self, lane: Lane, operation: Operation) {
+    pub(crate) fn start(&mut self, lane: Lane, operation: Operation) {
         debug_assert!(!self.is_running(lane));
         self.actions.push(Action::Start(lane, operation.clone()));
         self.lanes[lane as usize].running = Some(Running {
@@ -80,63 +80,63 @@ impl Lanes {
         });
     }
 
-    pub fn cancel(&mut self, lane: Lane) {
+    pub(crate) fn cancel(&mut self, lane: Lane) {
         self.lanes[lane as usize].running = None;
         self.actions.push(Action::Cancel(lane));
     }
 
     /// Removes the operation of a lane, because its result has arrived.
-    pub fn finish(&mut self, lane: Lane) -> Option<Running> {
+    pub(crate) fn finish(&mut self, lane: Lane) -> Option<Running> {
         self.lanes[lane as usize].running.take()
     }
 
-    pub fn running(&self, lane: Lane) -> Option<&Running> {
+    pub(crate) fn running(&self, lane: Lane) -> Option<&Running> {
         self.lanes[lane as usize].running.as_ref()
     }
 
-    pub fn is_running(&self, lane: Lane) -> bool {
+    pub(crate) fn is_running(&self, lane: Lane) -> bool {
         self.running(lane).is_some()
     }
 
-    pub fn is_ready(&self, lane: Lane) -> bool {
+    pub(crate) fn is_ready(&self, lane: Lane) -> bool {
         !self.is_running(lane) && self.now >= self.lanes[lane as usize].ready
     }
 
-    pub fn pause(&mut self, lane: Lane, pause: Duration) {
+    pub(crate) fn pause(&mut self, lane: Lane, pause: Duration) {
         self.pause_until(lane, self.now.saturating_add(pause));
     }
 
-    pub fn pause_until(&mut self, lane: Lane, ready: Duration) {
+    pub(crate) fn pause_until(&mut self, lane: Lane, ready: Duration) {
         self.lanes[lane as usize].ready = ready;
     }
 
-    pub fn progress(&mut self, now: Duration, lane: Lane) {
+    pub(crate) fn progress(&mut self, now: Duration, lane: Lane) {
         if let Some(running) = &mut self.lanes[lane as usize].running {
             running.progressed = now;
         }
     }
 
     #[seeded_bug(UploadBug::NoTimeout, return false)]
-    pub fn has_stalled(&self, lane: Lane) -> bool {
+    pub(crate) fn has_stalled(&self, lane: Lane) -> bool {
         self.running(lane)
             .is_some_and(|running| self.now >= running.progressed + running.operation.timeout())
     }
 
     /// Returns the number of failures since the last success.
-    pub fn failures(&self, lane: Lane) -> u32 {
+    pub(crate) fn failures(&self, lane: Lane) -> u32 {
         self.lanes[lane as usize].failures
     }
 
-    pub fn error(&self, lane: Lane) -> Option<&String> {
+    pub(crate) fn error(&self, lane: Lane) -> Option<&String> {
         self.lanes[lane as usize].error.as_ref()
     }
 
     /// Forgets the error of work that is no longer needed.
-    pub fn clear_error(&mut self, lane: Lane) {
+    pub(crate) fn clear_error(&mut self, lane: Lane) {
         self.lanes[lane as usize].error = None;
     }
 
-    pub fn succeed(&mut self, lane: Lane) {
+    pub(crate) fn succeed(&mut self, lane: Lane) {
         let state = &mut self.lanes[lane as usize];
         if state.error.take().is_some() {
             tracing::info!(task = ?lane, "continuous backup works again");
@@ -147,7 +147,7 @@ impl Lanes {
     }
 
     /// Logs a failure, and pauses the lane. Returns whether it is a failure of the backup.
-    pub fn fail(&mut self, lane: Lane, error: String, destination: &str, is_stopping: bool) -> bool {
+    pub(crate) fn fail(&mut self, lane: Lane, error: String, destination: &str, is_stopping: bool) -> bool {
         // A member without a quorum is not a failure of the backup.
         if lane == Lane::Barrier {
             self.pause(lane, BARRIER_RETRY);

@@ -18,15 +18,15 @@ const UPLOADER_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(super) struct Listings {
     /// Start of the last listing that showed the end of the log.
-    pub last: Option<Duration>,
+    pub(crate) last: Option<Duration>,
     /// Time at which the complete listing that has just arrived was overdue.
-    pub was_due: Option<Duration>,
+    pub(crate) was_due: Option<Duration>,
     /// An object of this member with the time of day of its upload, to compare with the clock of the destination.
     probe: Option<(Item, u64)>,
 }
 
 impl Listings {
-    pub fn poll(&self, facts: &Facts, history: &History, lanes: &mut Lanes, is_uploading: bool) {
+    pub(crate) fn poll(&self, facts: &Facts, history: &History, lanes: &mut Lanes, is_uploading: bool) {
         if lanes.is_ready(Lane::List) {
             return lanes.start(Lane::List, Operation::List);
         }
@@ -47,7 +47,7 @@ impl Listings {
     }
 
     /// Records a complete listing with this number of objects, and schedules the next one.
-    pub fn completed(&mut self, facts: &Facts, lanes: &mut Lanes, started: Duration, objects: usize) {
+    pub(crate) fn completed(&mut self, facts: &Facts, lanes: &mut Lanes, started: Duration, objects: usize) {
         let pages = (objects / PAGE_OBJECTS + 1).min(1000) as u32;
         // Half of the time is left for the listing itself.
         lanes.pause(
@@ -60,7 +60,7 @@ impl Listings {
     }
 
     /// Records a listing of any kind, after the inventory has got its rows.
-    pub fn listed(&mut self, facts: &Facts, started: Duration) {
+    pub(crate) fn listed(&mut self, facts: &Facts, started: Duration) {
         self.last = self.last.max(Some(started));
         let Some((item, time_ms)) = self.probe else { return };
         match facts.inventory.items.get(&item).map(|known| known.listed) {
@@ -72,7 +72,7 @@ impl Listings {
     }
 
     /// Notes the time of an upload. An object that an earlier attempt has stored says nothing about the clocks.
-    pub fn uploaded(&mut self, facts: &Facts, item: Item) {
+    pub(crate) fn uploaded(&mut self, facts: &Facts, item: Item) {
         if facts
             .inventory
             .items

@@ -28,7 +28,7 @@ const MERGES_MAX: usize = 4;
 #[derive(Default)]
 pub(super) struct Log {
     /// The entries of the running claim, which the buffer may drop meanwhile.
-    pub proposed: Option<Segment>,
+    pub(crate) proposed: Option<Segment>,
     upload: Option<Upload>,
     /// Time of the next claim.
     due: Duration,
@@ -46,7 +46,7 @@ struct Upload {
 
 impl Log {
     /// Starts the upload of the claimed segment. Returns whether there is one.
-    pub fn upload(&self, facts: &Facts, lanes: &mut Lanes, timeline: Timeline) -> bool {
+    pub(crate) fn upload(&self, facts: &Facts, lanes: &mut Lanes, timeline: Timeline) -> bool {
         let Some(upload) = &self.upload else { return false };
         put_segment(
             facts,
@@ -59,7 +59,7 @@ impl Log {
     }
 
     /// Claims the next entries when that is due. `taken` is a snapshot that waits for the log.
-    pub fn claim(
+    pub(crate) fn claim(
         &mut self,
         facts: &Facts,
         lanes: &mut Lanes,
@@ -133,7 +133,13 @@ impl Log {
     }
 
     /// Prepares the upload for the claim at the position. `proposed` has the entries, if this member has just created the claim.
-    pub fn complete(&mut self, facts: &Facts, position: Position, claim: &Claim, proposed: Option<Segment>) {
+    pub(crate) fn complete(
+        &mut self,
+        facts: &Facts,
+        position: Position,
+        claim: &Claim,
+        proposed: Option<Segment>,
+    ) {
         let segment = proposed.or_else(|| {
             self.due = facts.now;
             facts
@@ -155,7 +161,7 @@ impl Log {
     }
 
     /// Records a stored object of the log's lane. Returns whether it was the claimed segment.
-    pub fn uploaded(&mut self, timeline: Timeline) -> bool {
+    pub(crate) fn uploaded(&mut self, timeline: Timeline) -> bool {
         let Some(upload) = self.upload.take() else {
             return false;
         };
@@ -164,7 +170,7 @@ impl Log {
         true
     }
 
-    pub fn poll_merge(&mut self, facts: &Facts, history: &History, lanes: &mut Lanes) {
+    pub(crate) fn poll_merge(&mut self, facts: &Facts, history: &History, lanes: &mut Lanes) {
         if self.merges.len() > MERGES_MAX {
             // The first one can be running.
             self.merges.remove(1);
@@ -183,13 +189,13 @@ impl Log {
     }
 
     /// Records that the oldest merged segment is stored.
-    pub fn merged(&mut self) {
+    pub(crate) fn merged(&mut self) {
         self.merges.pop_front();
     }
 
     /// Returns whether the newest unbroken range ends before the log that should be in the destination, or needs
     /// another key.
-    pub fn is_broken(&self, facts: &Facts, history: &History) -> bool {
+    pub(crate) fn is_broken(&self, facts: &Facts, history: &History) -> bool {
         let (Some(position), Some(contents)) = (history.position(), history.contents(facts)) else {
             return true;
         };

@@ -62,7 +62,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    pub fn new(
+    pub(crate) fn new(
         (cluster, own): (u64, u64),
         options: Options,
         state: Arc<State>,
@@ -102,12 +102,12 @@ impl Machine {
     }
 
     /// Records the encoded members. They must not be older than the applied index of the next poll.
-    pub fn set_members(&mut self, members: Option<Bytes>) {
+    pub(crate) fn set_members(&mut self, members: Option<Bytes>) {
         self.facts.members = members;
     }
 
     /// Returns what to do. Call it after each result, and several times in each interval.
-    pub fn poll(&mut self, now: Duration, view: View) -> Vec<Action> {
+    pub(crate) fn poll(&mut self, now: Duration, view: View) -> Vec<Action> {
         let now_ms = self.facts.state.clock.lock().read(now, view.time_ms);
         self.set_time(now, now_ms);
         let before = std::mem::replace(&mut self.facts.view, view);
@@ -134,12 +134,12 @@ impl Machine {
     }
 
     /// Records that a long operation advances.
-    pub fn progress(&mut self, now: Duration, lane: Lane) {
+    pub(crate) fn progress(&mut self, now: Duration, lane: Lane) {
         self.lanes.progress(now, lane);
     }
 
     /// Records the result of the operation of a lane.
-    pub fn finish(&mut self, now: Duration, lane: Lane, result: Result<Outcome, String>) {
+    pub(crate) fn finish(&mut self, now: Duration, lane: Lane, result: Result<Outcome, String>) {
         let elapsed_ms = now.saturating_sub(self.facts.now).as_millis() as u64;
         self.set_time(now, self.facts.now_ms + elapsed_ms);
         let Some(Running {
@@ -191,7 +191,7 @@ impl Machine {
     }
 
     /// Begins to upload the rest, because the member stops and may be the last one.
-    pub fn stop(&mut self, now: Duration) {
+    pub(crate) fn stop(&mut self, now: Duration) {
         self.facts.stopped = Some(now);
         // A running base snapshot can be the one that closes a gap.
         for lane in Lane::ALL.into_iter().filter(|lane| *lane != Lane::Snapshot) {
@@ -202,7 +202,7 @@ impl Machine {
 
     /// Returns whether the destination has all writes, once a stopping member has nothing more to try.
     #[seeded_bug(UploadBug::StopsAtOnce, self.facts.now < stopped + STOP_TIMEOUT => false)]
-    pub fn stop_result(&self) -> Option<Result<(), String>> {
+    pub(crate) fn stop_result(&self) -> Option<Result<(), String>> {
         let stopped = self.facts.stopped?;
         let is_pending = self.facts.pending_since().is_some() && !self.is_overtaken();
         let health = self.facts.state.health.lock();
@@ -230,7 +230,7 @@ impl Machine {
     }
 
     /// Returns the number of failures since the last call.
-    pub fn take_failures(&mut self) -> u64 {
+    pub(crate) fn take_failures(&mut self) -> u64 {
         std::mem::take(&mut self.failures)
     }
 

@@ -10,14 +10,14 @@ use std::time::Duration;
 /// The member at one moment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct View {
-    pub role: Role,
+    pub(crate) role: Role,
     /// 0 if there is none.
-    pub leader: u64,
-    pub founding: Option<u128>,
+    pub(crate) leader: u64,
+    pub(crate) founding: Option<u128>,
     /// Index of the last applied entry. After an installed snapshot, the buffer does not have it.
-    pub applied: u64,
+    pub(crate) applied: u64,
     /// Time of day of the system.
-    pub time_ms: u64,
+    pub(crate) time_ms: u64,
 }
 
 /// Each lane runs one operation at a time, so that a slow one does not delay the others.
@@ -36,7 +36,7 @@ pub(crate) enum Lane {
 }
 
 impl Lane {
-    pub const ALL: [Lane; 10] = [
+    pub(crate) const ALL: [Lane; 10] = [
         Lane::Log,
         Lane::List,
         Lane::Tail,
@@ -99,12 +99,12 @@ pub(crate) enum Outcome {
 
 impl Operation {
     /// Returns the upload of an object whose name is its only content.
-    pub fn mark(item: Item) -> Operation {
+    pub(crate) fn mark(item: Item) -> Operation {
         Operation::Put(item, Vec::new(), None)
     }
 
     /// Returns the time without progress after which the operation is abandoned.
-    pub fn timeout(&self) -> Duration {
+    pub(crate) fn timeout(&self) -> Duration {
         Duration::from_secs(match self {
             Operation::ListTail(..) | Operation::Claim(..) | Operation::TakeSnapshot => 30,
             Operation::Barrier => 2,

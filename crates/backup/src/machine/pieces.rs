@@ -19,13 +19,13 @@ pub(crate) struct Pieces {
 
 /// A segment that replaces others.
 pub(crate) struct Merged {
-    pub name: SegmentName,
-    pub parts: Vec<Bytes>,
+    pub(crate) name: SegmentName,
+    pub(crate) parts: Vec<Bytes>,
 }
 
 impl Pieces {
     /// Adds an uploaded segment. Returns a merged one if there are enough.
-    pub fn add(&mut self, timeline: Timeline, name: SegmentName, parts: Vec<Bytes>) -> Option<Merged> {
+    pub(crate) fn add(&mut self, timeline: Timeline, name: SegmentName, parts: Vec<Bytes>) -> Option<Merged> {
         let continues = self.names.last().is_some_and(|last| last.last + 1 == name.first);
         if self.timeline != Some(timeline) || !continues {
             self.timeline = Some(timeline);

@@ -18,17 +18,17 @@ const LOG_WAIT: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(super) struct Snapshots {
     /// A snapshot that waits until the log up to its index has times, because it must not be older than these.
-    pub taken: Option<Taken>,
+    pub(crate) taken: Option<Taken>,
     /// Start of the last timeline that this member has begun. Listings may not show it yet.
     begun_ms: u64,
 }
 
 #[derive(Clone, Copy)]
 pub(super) struct Taken {
-    pub index: u64,
-    pub revision: i64,
-    pub time_ms: u64,
-    pub at: Duration,
+    pub(crate) index: u64,
+    pub(crate) revision: i64,
+    pub(crate) time_ms: u64,
+    pub(crate) at: Duration,
 }
 
 /// Returns whether the timeline lacks a base snapshot, or a new one is due by its age, a request or a jump of the time.
@@ -50,13 +50,13 @@ pub(super) fn is_due(facts: &Facts, history: &History) -> bool {
 
 impl Taken {
     /// Returns whether the time is over in which the last entries of the snapshot can still reach the buffer.
-    pub fn has_settled(&self, now: Duration) -> bool {
+    pub(crate) fn has_settled(&self, now: Duration) -> bool {
         now >= self.at + APPEND_WAIT
     }
 }
 
 impl Snapshots {
-    pub fn on_taken(&mut self, facts: &Facts, index: u64, revision: i64) {
+    pub(crate) fn on_taken(&mut self, facts: &Facts, index: u64, revision: i64) {
         facts.state.buffer.lock().backlog.applied(facts.now, index);
         self.taken = Some(Taken {
             index,
@@ -69,7 +69,7 @@ impl Snapshots {
     /// Uploads the taken snapshot once the log up to its index has times, or discards it.
     #[seeded_bug(UploadBug::SnapshotBeforeEntry, position.next > taken.index && position.proven.0 >= taken.index => true)]
     #[seeded_bug(UploadBug::SnapshotBeforeEntry, position.floor_ms => 0)]
-    pub fn upload(&mut self, facts: &Facts, history: &History, lanes: &mut Lanes, is_needed: bool) {
+    pub(crate) fn upload(&mut self, facts: &Facts, history: &History, lanes: &mut Lanes, is_needed: bool) {
         let (Some(position), Some(taken)) = (history.position(), self.taken) else {
             return;
         };
@@ -104,7 +104,7 @@ impl Snapshots {
     }
 
     /// Names a new timeline. It begins after the timelines that it replaces, even if the clocks of the members differ.
-    pub fn new_timeline(&mut self, facts: &Facts) -> Timeline {
+    pub(crate) fn new_timeline(&mut self, facts: &Facts) -> Timeline {
         let timelines = facts.inventory.timelines.iter();
         let others = timelines.filter(|(timeline, _)| !facts.is_own(**timeline));
         let ends = others.map(|(_, contents)| contents.end_ms());

@@ -35,7 +35,7 @@ pub(super) struct Takeover {
     /// Set while this member uploads.
     tenure: Option<Tenure>,
     /// Time at which the log in the destination last grew.
-    pub progress: Duration,
+    pub(crate) progress: Duration,
     stepped_down: Option<Duration>,
     /// Time since which a base snapshot is needed.
     needed_since: Option<Duration>,
@@ -84,13 +84,13 @@ pub(super) fn leads_others(facts: &Facts) -> bool {
 }
 
 impl Takeover {
-    pub fn is_uploading(&self) -> bool {
+    pub(crate) fn is_uploading(&self) -> bool {
         self.tenure.is_some()
     }
 
     /// Takes over if no other member does the work. `listed` is the start of the last listing that showed the end of the log.
     #[seeded_bug(UploadBug::LeaderNeverUploads, self.is_vacant(..) => _ && !leads_others(facts))]
-    pub fn poll(&mut self, facts: &Facts, history: &History, listed: Duration, needs_snapshot: bool) {
+    pub(crate) fn poll(&mut self, facts: &Facts, history: &History, listed: Duration, needs_snapshot: bool) {
         self.needed_since = needs_snapshot.then_some(self.needed_since.unwrap_or(facts.now));
         if !self.is_uploading() && self.is_vacant(facts, history, listed) {
             self.take_over(facts);
@@ -133,7 +133,7 @@ impl Takeover {
 
     /// Returns whether this member, which has found no timeline to continue, should begin one.
     #[seeded_bug(UploadBug::LeaderNeverUploads, if facts.view.role == Role::Standby { return false })]
-    pub fn may_begin_timeline(&self, facts: &Facts, lanes: &Lanes, listed: Option<Duration>) -> bool {
+    pub(crate) fn may_begin_timeline(&self, facts: &Facts, lanes: &Lanes, listed: Option<Duration>) -> bool {
         let (Some(listed), Some(since)) = (listed, self.needed_since) else {
             return false;
         };
@@ -145,7 +145,7 @@ impl Takeover {
         (is_first || has_waited) && is_current
     }
 
-    pub fn take_over(&mut self, facts: &Facts) {
+    pub(crate) fn take_over(&mut self, facts: &Facts) {
         self.tenure = Some(Tenure::default());
         tracing::info!(
             destination = facts.options.destination,
@@ -153,7 +153,7 @@ impl Takeover {
         );
     }
 
-    pub fn step_down(&mut self, now: Duration) {
+    pub(crate) fn step_down(&mut self, now: Duration) {
         if self.tenure.take().is_some() {
             self.stepped_down = Some(now);
             tracing::info!("another member uploads the continuous backup");
@@ -161,7 +161,7 @@ impl Takeover {
     }
 
     /// Steps down, and forgets the observations of the previous timeline.
-    pub fn reset(&mut self, now: Duration) {
+    pub(crate) fn reset(&mut self, now: Duration) {
         self.step_down(now);
         *self = Takeover {
             progress: now,
@@ -171,7 +171,7 @@ impl Takeover {
 
     /// Returns whether this member completes the claim that `member` has made for the position. Otherwise it steps down.
     /// It completes a claim of another member only at the beginning of its tenure, and while it stops.
-    pub fn accept_claim(&mut self, facts: &Facts, position: Position, member: u64) -> bool {
+    pub(crate) fn accept_claim(&mut self, facts: &Facts, position: Position, member: u64) -> bool {
         let is_own = member == facts.own;
         match &mut self.tenure {
             Some(tenure) if is_own => tenure.first = tenure.first.or(Some(position.next)),
@@ -188,14 +188,14 @@ impl Takeover {
     }
 
     /// Records that this member cannot complete the accepted claim yet, so that it may accept the claim again.
-    pub fn postpone_claim(&mut self) {
+    pub(crate) fn postpone_claim(&mut self) {
         if let Some(tenure) = &mut self.tenure {
             tenure.has_adopted = false;
         }
     }
 
     /// Steps down if a listing has new objects of another uploader. Its claim may have been deleted.
-    pub fn detect_other_uploader(&mut self, facts: &Facts, history: &History, rows: &[Listed]) {
+    pub(crate) fn detect_other_uploader(&mut self, facts: &Facts, history: &History, rows: &[Listed]) {
         let (Some(tenure), Some(position)) = (self.tenure, history.position()) else {
             return;
         };

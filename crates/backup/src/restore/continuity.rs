@@ -9,16 +9,16 @@ use std::collections::BTreeSet;
 /// The last applied entry.
 #[derive(Clone, Copy)]
 pub(crate) struct Head {
-    pub index: u64,
-    pub term: u64,
-    pub link: Option<u32>,
+    pub(crate) index: u64,
+    pub(crate) term: u64,
+    pub(crate) link: Option<u32>,
 }
 
 /// The checksums in the names of a timeline's segments, by index.
 pub(crate) struct Names(BTreeSet<(u64, u32)>);
 
 impl Names {
-    pub fn new(segments: &[SegmentName]) -> Names {
+    pub(crate) fn new(segments: &[SegmentName]) -> Names {
         let known = segments.iter().filter(|name| name.link != 0);
         Names(known.map(|name| (name.last, name.link)).collect())
     }

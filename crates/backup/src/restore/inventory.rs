@@ -17,15 +17,15 @@ pub(crate) struct Inventory<'a> {
     context: &'a Context<'a>,
     sizes: BTreeMap<String, u64>,
     /// The fault of each damaged object.
-    pub damaged: BTreeMap<String, String>,
+    pub(crate) damaged: BTreeMap<String, String>,
     /// Segments that were listed, but deleted before they were read.
     deleted: BTreeSet<String>,
     /// Segments that were read.
-    pub read: BTreeSet<String>,
+    pub(crate) read: BTreeSet<String>,
 }
 
 impl<'a> Inventory<'a> {
-    pub fn list(context: &'a Context<'a>) -> Result<Inventory<'a>> {
+    pub(crate) fn list(context: &'a Context<'a>) -> Result<Inventory<'a>> {
         Ok(Inventory {
             context,
             sizes: context.reader.listing()?.into_iter().collect(),
@@ -36,33 +36,33 @@ impl<'a> Inventory<'a> {
     }
 
     /// Lists again. A listing during a merge can lack both the small segments and their replacement.
-    pub fn refresh(&mut self) -> Result<()> {
+    pub(crate) fn refresh(&mut self) -> Result<()> {
         self.sizes = self.context.reader.listing()?.into_iter().collect();
         Ok(())
     }
 
-    pub fn is_listed(&self, path: &str) -> bool {
+    pub(crate) fn is_listed(&self, path: &str) -> bool {
         self.sizes.contains_key(path)
     }
 
     /// Returns the objects that are not known to be unusable.
-    pub fn catalog(&self) -> Catalog {
+    pub(crate) fn catalog(&self) -> Catalog {
         let all = self.sizes.iter().map(|(path, bytes)| (&path[..], *bytes));
         Catalog::new(
             all.filter(|(path, _)| !self.damaged.contains_key(*path) && !self.deleted.contains(*path)),
         )
     }
 
-    pub fn usage(&self) -> Usage {
+    pub(crate) fn usage(&self) -> Usage {
         Usage::new(self.sizes.keys().map(String::as_str))
     }
 
-    pub fn objects(&self, timeline: Timeline) -> TimelineObjects {
+    pub(crate) fn objects(&self, timeline: Timeline) -> TimelineObjects {
         self.catalog().timelines.remove(&timeline).unwrap_or_default()
     }
 
     /// Returns `None` for a damaged object, and excludes it from further use.
-    pub fn unless_damaged<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
+    pub(crate) fn unless_damaged<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
         match result {
             Err(Error::Damaged { object, reason }) => {
                 (self.context.report)(Event::Problem(format!("{object}: {reason}")));
@@ -74,7 +74,7 @@ impl<'a> Inventory<'a> {
     }
 
     /// Describes the damaged objects.
-    pub fn faults(&self) -> Vec<String> {
+    pub(crate) fn faults(&self) -> Vec<String> {
         let faults = self.damaged.iter();
         faults
             .map(|(object, reason)| format!("{object}: {reason}"))
@@ -84,7 +84,7 @@ impl<'a> Inventory<'a> {
     /// Applies the log up to `target` and the index `last`, as far as usable segments reach. Returns whether an entry
     /// beyond these was seen.
     #[seeded_bug(MarkBug::JoinsAnyHistory, is_other_history(..) => false)]
-    pub fn replay(&mut self, replay: &mut Replay, target: Target, last: u64) -> Result<bool> {
+    pub(crate) fn replay(&mut self, replay: &mut Replay, target: Target, last: u64) -> Result<bool> {
         let (context, timeline) = (self.context, replay.timeline());
         let mut is_fresh = false;
         while replay.applied() < last {

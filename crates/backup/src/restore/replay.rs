@@ -270,7 +270,6 @@ impl Replay {
     }
 
     /// Returns the members that were removed before the base snapshot.
-    #[doc(hidden)]
     pub fn removed_members(&self) -> Vec<MemberId> {
         self.machine.cluster().removed().collect()
     }

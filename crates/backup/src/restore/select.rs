@@ -42,7 +42,7 @@ impl Request {
 #[derive(Clone, PartialEq, Debug)]
 pub struct Shortfall {
     /// The newest state before the target that can be restored.
-    pub reached: Point,
+    pub(crate) reached: Point,
     cause: Cause,
     /// Objects and entries that cannot be used.
     pub(crate) faults: Vec<String>,

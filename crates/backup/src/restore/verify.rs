@@ -28,7 +28,6 @@ pub struct Verified {
     /// Gaps in the log that a later base snapshot has closed.
     pub old_gaps: Vec<String>,
     /// Whether one of the problems is that the operator must choose between timelines.
-    #[doc(hidden)]
     pub needs_choice: bool,
 }
 

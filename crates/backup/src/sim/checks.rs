@@ -19,31 +19,31 @@ const ALERT_AFTER: Duration = Duration::from_secs(60 + 120 + 20);
 const TIME_ERROR: Duration = Duration::from_secs(3 + 3 + 1);
 
 #[derive(Default)]
-pub struct Checks {
+pub(crate) struct Checks {
     /// Time at which an object was last deleted or damaged from outside.
-    pub tampered: Option<Duration>,
+    pub(crate) tampered: Option<Duration>,
     /// Time at which the destination last accepted a merged segment and stored only a part of it.
     cut_merge: Option<Duration>,
-    pub has_wrong_clock: bool,
-    pub was_locked: bool,
+    pub(crate) has_wrong_clock: bool,
+    pub(crate) was_locked: bool,
     /// A stopping member has reported that the destination lacks its last writes.
-    pub has_warned_at_stop: bool,
+    pub(crate) has_warned_at_stop: bool,
     /// Timelines whose claims were deleted from outside.
-    pub unclaimed: BTreeSet<Timeline>,
+    pub(crate) unclaimed: BTreeSet<Timeline>,
     /// Merged segments of running members that are not stored yet.
-    pub failed_merges: BTreeSet<(Who, Item)>,
+    pub(crate) failed_merges: BTreeSet<(Who, Item)>,
     /// Time at which a member last deleted a snapshot.
     expired: Option<Duration>,
     /// The cluster whose history each timeline has.
-    pub owners: BTreeMap<Timeline, usize>,
+    pub(crate) owners: BTreeMap<Timeline, usize>,
     /// Highest index that was stored in each timeline.
-    pub ends: BTreeMap<Timeline, u64>,
+    pub(crate) ends: BTreeMap<Timeline, u64>,
     /// For each timeline, the other history in use that its member knew of at the beginning.
-    pub forks: BTreeMap<Timeline, Option<Timeline>>,
+    pub(crate) forks: BTreeMap<Timeline, Option<Timeline>>,
     /// The operator has done something after which two timelines can be meant.
-    pub needs_choice: bool,
+    pub(crate) needs_choice: bool,
     /// The result of `restore --latest`, and the time of its last change.
-    pub latest: (Latest, Duration),
+    pub(crate) latest: (Latest, Duration),
     times: BTreeMap<(Timeline, u64), u64>,
     /// Restores to a time, and their results.
     probes: Vec<(Timeline, u64, u64)>,
@@ -62,7 +62,13 @@ pub(super) use ensure;
 
 impl World {
     /// Stores an object, which must agree with the log of its cluster and with the times of earlier objects.
-    pub fn put_checked(&mut self, who: Who, item: Item, content: Content, is_damaged: bool) -> Checked {
+    pub(crate) fn put_checked(
+        &mut self,
+        who: Who,
+        item: Item,
+        content: Content,
+        is_damaged: bool,
+    ) -> Checked {
         self.trace(|| format!("{who:?} stores {}, damaged: {is_damaged}", item.path()));
         self.check_history(who, item)?;
         let (log, timeline) = (&self.clusters[who.0].log, item.timeline);
@@ -110,7 +116,7 @@ impl World {
     }
 
     /// Checks the checksum that lets a restore prove that an object continues the log.
-    pub fn check_link(&self, who: Who, index: u64, link: Option<u32>) -> Checked {
+    pub(crate) fn check_link(&self, who: Who, index: u64, link: Option<u32>) -> Checked {
         let log = &self.clusters[who.0].log[..=index as usize];
         let start = log.iter().rposition(|entry| entry.command.is_some()).unwrap_or(0);
         let expected = (start..log.len()).fold(0, |sum, at| {
@@ -141,7 +147,7 @@ impl World {
     }
 
     /// Deletes objects, which must not take a state within the retention away.
-    pub fn delete_checked(&mut self, who: Who, items: &[Item], evidence: Duration) -> Checked {
+    pub(crate) fn delete_checked(&mut self, who: Who, items: &[Item], evidence: Duration) -> Checked {
         // A copy that still runs must keep the states in its own timelines, too.
         let is_hit = |at: usize| items.iter().any(|item| self.checks.owners[&item.timeline] == at);
         let running = (0..self.clusters.len())
@@ -182,7 +188,7 @@ impl World {
     }
 
     /// Returns the highest index that the objects of a cluster restore.
-    pub fn reach(&self, cluster: usize) -> u64 {
+    pub(crate) fn reach(&self, cluster: usize) -> u64 {
         let timelines = self.checks.listed.1.keys();
         timelines
             .map(|timeline| self.reach_in(*timeline, cluster))
@@ -197,7 +203,7 @@ impl World {
         (last.unwrap_or(0) as u64).min(self.shared(timeline, cluster))
     }
 
-    pub fn check_step(&mut self) -> Checked {
+    pub(crate) fn check_step(&mut self) -> Checked {
         if self.checks.listed.0 != self.store.version {
             self.checks.listed = (self.store.version, self.store.restorable(true));
             let latest = self.latest();

@@ -12,56 +12,61 @@ const BUFFER_BYTES: usize = 2000;
 
 /// A committed entry.
 #[derive(Clone, Copy)]
-pub struct Committed {
-    pub command: Option<[u8; 8]>,
-    pub revision: i64,
-    pub at: Duration,
+pub(crate) struct Committed {
+    pub(crate) command: Option<[u8; 8]>,
+    pub(crate) revision: i64,
+    pub(crate) at: Duration,
 }
 
-pub struct Cluster {
-    pub id: u64,
-    pub founding: Option<u128>,
-    pub options: Options,
+pub(crate) struct Cluster {
+    pub(crate) id: u64,
+    pub(crate) founding: Option<u128>,
+    pub(crate) options: Options,
     /// The first element stands for the empty log.
-    pub log: Vec<Committed>,
-    pub members: Vec<Member>,
-    pub leader: u64,
+    pub(crate) log: Vec<Committed>,
+    pub(crate) members: Vec<Member>,
+    pub(crate) leader: u64,
     /// The key that members get at their start; 0 for none.
-    pub key: u8,
+    pub(crate) key: u8,
     /// Time at which it is shut down for good.
-    pub end: Duration,
+    pub(crate) end: Duration,
 }
 
 #[derive(Default)]
-pub struct Member {
-    pub id: u64,
-    pub applied: u64,
+pub(crate) struct Member {
+    pub(crate) id: u64,
+    pub(crate) applied: u64,
     /// Error of its clock.
-    pub offset_ms: i64,
+    pub(crate) offset_ms: i64,
     /// It is cut off from the other members until this time.
-    pub isolated: Duration,
+    pub(crate) isolated: Duration,
     /// It has no destination, like a member that runs etcd.
-    pub lacks_backup: bool,
+    pub(crate) lacks_backup: bool,
     /// Time of its next start, while it is down.
-    pub restart: Duration,
-    pub process: Option<Process>,
+    pub(crate) restart: Duration,
+    pub(crate) process: Option<Process>,
 }
 
-pub struct Process {
-    pub started: Duration,
-    pub state: Arc<State>,
+pub(crate) struct Process {
+    pub(crate) started: Duration,
+    pub(crate) state: Arc<State>,
     /// `None` if the task has died.
-    pub machine: Option<Machine>,
+    pub(crate) machine: Option<Machine>,
     /// Last index and time of each applied batch.
-    pub batches: Vec<(u64, Duration)>,
-    pub is_stopping: bool,
-    pub key: u8,
+    pub(crate) batches: Vec<(u64, Duration)>,
+    pub(crate) is_stopping: bool,
+    pub(crate) key: u8,
     /// Last time without a leader.
-    pub leaderless: Duration,
+    pub(crate) leaderless: Duration,
 }
 
 impl Cluster {
-    pub fn new(id: u64, founding: Option<u128>, options: Options, members: std::ops::Range<u64>) -> Cluster {
+    pub(crate) fn new(
+        id: u64,
+        founding: Option<u128>,
+        options: Options,
+        members: std::ops::Range<u64>,
+    ) -> Cluster {
         Cluster {
             id,
             founding,
@@ -83,11 +88,11 @@ impl Cluster {
         }
     }
 
-    pub fn committed(&self) -> u64 {
+    pub(crate) fn committed(&self) -> u64 {
         self.log.len() as u64 - 1
     }
 
-    pub fn commit(&mut self, at: Duration, command: Option<u64>) {
+    pub(crate) fn commit(&mut self, at: Duration, command: Option<u64>) {
         let revision = self.log[self.log.len() - 1].revision + i64::from(command.is_some());
         let command = command.map(u64::to_le_bytes);
         self.log.push(Committed {
@@ -98,7 +103,7 @@ impl Cluster {
     }
 
     /// Elects a leader if there is a quorum without one.
-    pub fn elect(&mut self, now: Duration) {
+    pub(crate) fn elect(&mut self, now: Duration) {
         let connected = self.members.iter().filter(|member| member.is_connected(now));
         let connected: Vec<u64> = connected.map(|member| member.id).collect();
         if connected.len() * 2 <= self.members.len() {
@@ -110,7 +115,7 @@ impl Cluster {
     }
 
     /// Starts a member, whose Raft log still has `recovered` applied entries.
-    pub fn start(&mut self, now: Duration, at: usize, recovered: u64) {
+    pub(crate) fn start(&mut self, now: Duration, at: usize, recovered: u64) {
         let member = &mut self.members[at];
         let state = Arc::new(State::new(BUFFER_BYTES));
         let machine = Machine::new(
@@ -133,7 +138,7 @@ impl Cluster {
     }
 
     /// Applies entries. If `first` is not the next one, the member has installed a snapshot.
-    pub fn apply(&mut self, now: Duration, at: usize, first: u64, last: u64) {
+    pub(crate) fn apply(&mut self, now: Duration, at: usize, first: u64, last: u64) {
         let member = &mut self.members[at];
         let time_ms = member.time_ms(now);
         let Some(process) = &mut member.process else {
@@ -150,7 +155,7 @@ impl Cluster {
         process.batches.push((last, now));
     }
 
-    pub fn view(&self, now: Duration, at: usize) -> View {
+    pub(crate) fn view(&self, now: Duration, at: usize) -> View {
         let member = &self.members[at];
         let leader = if member.is_connected(now) { self.leader } else { 0 };
         let mut candidates = self
@@ -171,11 +176,11 @@ impl Cluster {
 }
 
 impl Member {
-    pub fn is_connected(&self, now: Duration) -> bool {
+    pub(crate) fn is_connected(&self, now: Duration) -> bool {
         now >= self.isolated && self.process.as_ref().is_some_and(|process| !process.is_stopping)
     }
 
-    pub fn time_ms(&self, now: Duration) -> u64 {
+    pub(crate) fn time_ms(&self, now: Duration) -> u64 {
         time_ms(now).saturating_add_signed(self.offset_ms)
     }
 }

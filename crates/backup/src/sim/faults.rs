@@ -17,19 +17,19 @@ type Spell = (Duration, Option<Who>);
 
 /// Faults that last, with their ends.
 #[derive(Default)]
-pub struct Conditions {
-    pub down: Spell,
-    pub errors: Spell,
-    pub lost_responses: Spell,
-    pub hangs: Spell,
-    pub slow: Spell,
-    pub no_large_objects: Spell,
-    pub partial: Duration,
-    pub stale: Duration,
-    pub locked: Duration,
+pub(crate) struct Conditions {
+    pub(crate) down: Spell,
+    pub(crate) errors: Spell,
+    pub(crate) lost_responses: Spell,
+    pub(crate) hangs: Spell,
+    pub(crate) slow: Spell,
+    pub(crate) no_large_objects: Spell,
+    pub(crate) partial: Duration,
+    pub(crate) stale: Duration,
+    pub(crate) locked: Duration,
     /// With the number of objects that fit.
-    pub full: (Duration, usize),
-    pub installs_snapshots: bool,
+    pub(crate) full: (Duration, usize),
+    pub(crate) installs_snapshots: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -108,7 +108,7 @@ const HISTORIES: &[Fault] = &[
     Fault::RestoreAndUndo,
 ];
 
-pub fn options(interval: u64, snapshot_interval: u64, retention: u64) -> Options {
+pub(crate) fn options(interval: u64, snapshot_interval: u64, retention: u64) -> Options {
     Options {
         destination: String::new(),
         interval: seconds(interval),
@@ -119,7 +119,7 @@ pub fn options(interval: u64, snapshot_interval: u64, retention: u64) -> Options
 }
 
 /// Runs a seed. Returns the simulated time.
-pub fn simulate(seed: u64) -> Checked<Duration> {
+pub(crate) fn simulate(seed: u64) -> Checked<Duration> {
     let mut random = SplitMix64(!seed);
     let count = random.pick(&[3, 5, 8, 20]);
     let mut faults: Vec<Fault> = (0..count).map(|_| random.pick(FAULTS)).collect();

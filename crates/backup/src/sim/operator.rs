@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The result of `restore --latest`.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
-pub enum Latest {
+pub(crate) enum Latest {
     #[default]
     Nothing,
     Choice,
@@ -48,7 +48,7 @@ impl World {
     }
 
     /// Starts a copy of the disks, or a restored cluster, beside the first cluster or while that is stopped.
-    pub fn start_beside(&mut self, is_copy: bool, until: Duration) {
+    pub(crate) fn start_beside(&mut self, is_copy: bool, until: Duration) {
         let lost = self.random.pick(&[0, 0, 3, 50]);
         let mut second = if is_copy { self.copy(lost) } else { self.restored() };
         second.end = self.random.pick(&[until, until, Duration::MAX]);
@@ -60,7 +60,7 @@ impl World {
     }
 
     /// Replaces the first cluster for good: by older copies of its disks, or by a restored cluster.
-    pub fn replace(&mut self, is_copy: bool) {
+    pub(crate) fn replace(&mut self, is_copy: bool) {
         let lost = self.random.pick(&[2, 10, 50]);
         let successor = if is_copy { self.copy(lost) } else { self.restored() };
         self.halt(0, Duration::MAX);
@@ -72,7 +72,7 @@ impl World {
         self.checks.needs_choice = is_copy || !self.requests.is_empty();
     }
 
-    pub fn halt(&mut self, cluster: usize, until: Duration) {
+    pub(crate) fn halt(&mut self, cluster: usize, until: Duration) {
         for at in 0..self.clusters[cluster].members.len() {
             self.clusters[cluster].members[at].restart = until;
             self.kill((cluster, at));
@@ -80,7 +80,7 @@ impl World {
     }
 
     /// Follows the manual: stops the second cluster, and chooses the timeline of the first if its members ask for it.
-    pub fn end_contest(&mut self) -> Checked {
+    pub(crate) fn end_contest(&mut self) -> Checked {
         if self.clusters.len() == 1 {
             return Ok(());
         }
@@ -111,12 +111,12 @@ impl World {
         self.run(seconds(60))
     }
 
-    pub fn usage(&self) -> Usage {
+    pub(crate) fn usage(&self) -> Usage {
         Usage::of(self.store.objects.keys().copied())
     }
 
     /// Selects a timeline as the tools do.
-    pub fn latest(&self) -> Latest {
+    pub(crate) fn latest(&self) -> Latest {
         let (usage, catalog) = (self.usage(), self.store.listing());
         let timelines = catalog.timelines.iter();
         let mut extents: Vec<Extent> = timelines
@@ -137,7 +137,7 @@ impl World {
     }
 
     /// Returns the index up to which a timeline has the history of a cluster, as far as it has entries.
-    pub fn shared(&self, timeline: Timeline, cluster: usize) -> u64 {
+    pub(crate) fn shared(&self, timeline: Timeline, cluster: usize) -> u64 {
         match &self.clusters[..] {
             _ if self.checks.owners[&timeline] == cluster => u64::MAX,
             [one, two] if one.founding == two.founding => {
@@ -149,7 +149,7 @@ impl World {
     }
 
     /// Checks that an object does not join two histories, and that a fork does not replace its parent unasked.
-    pub fn check_history(&mut self, who: Who, item: Item) -> Checked {
+    pub(crate) fn check_history(&mut self, who: Who, item: Item) -> Checked {
         let timeline = item.timeline;
         self.checks.owners.entry(timeline).or_insert(who.0);
         let shared = self.shared(timeline, who.0);
@@ -187,7 +187,7 @@ impl World {
     }
 
     /// Records what a member knows when it sends the first object of a timeline.
-    pub fn note_begin(&mut self, who: Who, timeline: Timeline) {
+    pub(crate) fn note_begin(&mut self, who: Who, timeline: Timeline) {
         if !self.checks.forks.contains_key(&timeline) {
             let parent = self
                 .known_parent(who)

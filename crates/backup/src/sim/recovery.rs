@@ -35,7 +35,7 @@ impl World {
     }
 
     /// Checks that the backup heals without faults, that old objects go, and that an orderly stop loses nothing.
-    pub fn check_recovery(&mut self) -> Checked {
+    pub(crate) fn check_recovery(&mut self) -> Checked {
         let options = self.clusters[0].options.clone();
         let expires = options.snapshot_interval < options.retention;
         if self.clusters.len() > 1 {

@@ -9,8 +9,8 @@ use crate::machine::{Lane, Operation, Outcome};
 use bytes::Bytes;
 use std::time::Duration;
 
-pub struct Request {
-    pub who: Who,
+pub(crate) struct Request {
+    pub(crate) who: Who,
     key: u8,
     lane: Lane,
     operation: Operation,
@@ -27,7 +27,7 @@ pub struct Request {
 }
 
 impl World {
-    pub fn send(&mut self, who: Who, lane: Lane, operation: Operation) {
+    pub(crate) fn send(&mut self, who: Who, lane: Lane, operation: Operation) {
         if let Operation::Put(item, ..) = &operation {
             self.note_begin(who, item.timeline);
         }
@@ -93,7 +93,7 @@ impl World {
     }
 
     /// Drops the responses for a lane, or for all.
-    pub fn abandon(&mut self, who: Who, lane: Option<Lane>) {
+    pub(crate) fn abandon(&mut self, who: Who, lane: Option<Lane>) {
         for request in &mut self.requests {
             if request.who == who && lane.is_none_or(|lane| lane == request.lane) {
                 request.response = None;
@@ -102,7 +102,7 @@ impl World {
     }
 
     /// Serves one request that is due. Returns false if there is none.
-    pub fn serve(&mut self) -> Checked<bool> {
+    pub(crate) fn serve(&mut self) -> Checked<bool> {
         self.requests
             .retain(|request| request.effect.or(request.response).is_some());
         let is_due = |at: &usize| {

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// True time of day at the start.
-pub const EPOCH_MS: u64 = 1_800_000_000_000;
+pub(crate) const EPOCH_MS: u64 = 1_800_000_000_000;
 
 #[derive(Clone)]
-pub enum Content {
+pub(crate) enum Content {
     Other,
     /// The file of an upload that ended with a crash two days earlier.
     Abandoned,
@@ -19,24 +19,24 @@ pub enum Content {
 }
 
 #[derive(Clone)]
-pub struct Stored {
-    pub content: Content,
-    pub at: Duration,
-    pub is_damaged: bool,
+pub(crate) struct Stored {
+    pub(crate) content: Content,
+    pub(crate) at: Duration,
+    pub(crate) is_damaged: bool,
     /// 0 if it is not encrypted.
-    pub key: u8,
+    pub(crate) key: u8,
 }
 
 #[derive(Default)]
-pub struct Store {
-    pub objects: BTreeMap<Item, Stored>,
+pub(crate) struct Store {
+    pub(crate) objects: BTreeMap<Item, Stored>,
     /// Deleted objects that a stale listing still shows, and the times of their deletion.
     deleted: Vec<(Listed, Duration)>,
     /// Number of changes.
-    pub version: u64,
+    pub(crate) version: u64,
 }
 
-pub fn time_ms(now: Duration) -> u64 {
+pub(crate) fn time_ms(now: Duration) -> u64 {
     EPOCH_MS + now.as_millis() as u64
 }
 
@@ -52,13 +52,13 @@ fn row(item: Item, stored: &Stored) -> Listed {
 }
 
 impl Stored {
-    pub fn is_readable(&self, key: u8) -> bool {
+    pub(crate) fn is_readable(&self, key: u8) -> bool {
         self.key == 0 || self.key == key
     }
 }
 
 impl Store {
-    pub fn put(&mut self, at: Duration, item: Item, content: Content, is_damaged: bool) {
+    pub(crate) fn put(&mut self, at: Duration, item: Item, content: Content, is_damaged: bool) {
         self.version += 1;
         self.objects.insert(
             item,
@@ -71,7 +71,7 @@ impl Store {
         );
     }
 
-    pub fn delete(&mut self, now: Duration, item: Item) {
+    pub(crate) fn delete(&mut self, now: Duration, item: Item) {
         self.version += 1;
         self.deleted
             .retain(|(_, then)| now < *then + Duration::from_secs(10));
@@ -81,7 +81,7 @@ impl Store {
     }
 
     /// Lists the objects as they were at an earlier time.
-    pub fn list(&self, then: Duration, is_wanted: impl Fn(&Item) -> bool) -> Vec<Listed> {
+    pub(crate) fn list(&self, then: Duration, is_wanted: impl Fn(&Item) -> bool) -> Vec<Listed> {
         let present = self.objects.iter().filter(|(_, stored)| stored.at <= then);
         let deleted = self
             .deleted
@@ -93,7 +93,7 @@ impl Store {
     }
 
     /// Returns for each timeline and index whether that state can be restored, without the code of the product.
-    pub fn restorable(&self, trusts_snapshots: bool) -> BTreeMap<Timeline, Vec<bool>> {
+    pub(crate) fn restorable(&self, trusts_snapshots: bool) -> BTreeMap<Timeline, Vec<bool>> {
         let mut found: BTreeMap<Timeline, [Vec<bool>; 2]> = BTreeMap::new();
         for (item, stored) in &self.objects {
             let (at, first, last) = match item.kind {
@@ -116,7 +116,7 @@ impl Store {
     }
 
     /// Returns the objects that a tool lists.
-    pub fn listing(&self) -> Catalog {
+    pub(crate) fn listing(&self) -> Catalog {
         let mut catalog = Catalog::default();
         for item in self.objects.keys() {
             let objects = catalog.timelines.entry(item.timeline).or_default();
@@ -130,7 +130,7 @@ impl Store {
     }
 
     /// Returns the intact objects of a timeline.
-    pub fn catalog(&self, timeline: Timeline) -> Catalog {
+    pub(crate) fn catalog(&self, timeline: Timeline) -> Catalog {
         let mut catalog = Catalog::default();
         let objects = catalog.timelines.entry(timeline).or_default();
         for (item, stored) in &self.objects {
@@ -145,7 +145,7 @@ impl Store {
     }
 
     /// Restores the only timeline of a catalog. Returns the index that is reached, and the time of the entry that ended the replay.
-    pub fn restore(&self, catalog: &Catalog, target: Target) -> Option<(u64, Option<u64>)> {
+    pub(crate) fn restore(&self, catalog: &Catalog, target: Target) -> Option<(u64, Option<u64>)> {
         let (timeline, objects) = catalog.timelines.first_key_value()?;
         let mut reached = objects.base(target)?.index;
         for name in objects.chain(reached).0 {

@@ -12,31 +12,31 @@ use std::time::Duration;
 use support::SplitMix64;
 
 /// A violated rule.
-pub type Checked<T = ()> = Result<T, String>;
+pub(crate) type Checked<T = ()> = Result<T, String>;
 /// Positions of a cluster and of a member in it.
-pub type Who = (usize, usize);
+pub(crate) type Who = (usize, usize);
 
-pub struct World {
-    pub random: SplitMix64,
-    pub now: Duration,
-    pub step: Duration,
-    pub clusters: Vec<Cluster>,
-    pub store: Store,
-    pub requests: Vec<Request>,
-    pub conditions: Conditions,
-    pub checks: Checks,
+pub(crate) struct World {
+    pub(crate) random: SplitMix64,
+    pub(crate) now: Duration,
+    pub(crate) step: Duration,
+    pub(crate) clusters: Vec<Cluster>,
+    pub(crate) store: Store,
+    pub(crate) requests: Vec<Request>,
+    pub(crate) conditions: Conditions,
+    pub(crate) checks: Checks,
     /// Probability of a write in each step.
-    pub write_percent: u64,
+    pub(crate) write_percent: u64,
     /// The destination refuses to replace an object, even after the faults have ended.
-    pub forbids_overwriting: bool,
+    pub(crate) forbids_overwriting: bool,
 }
 
-pub fn seconds(seconds: u64) -> Duration {
+pub(crate) fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
 impl World {
-    pub fn new(seed: u64, size: u64, founding: Option<u128>, options: Options) -> World {
+    pub(crate) fn new(seed: u64, size: u64, founding: Option<u128>, options: Options) -> World {
         let mut world = World {
             random: SplitMix64(seed),
             now: Duration::ZERO,
@@ -53,21 +53,21 @@ impl World {
         world
     }
 
-    pub fn trace(&self, event: impl FnOnce() -> String) {
+    pub(crate) fn trace(&self, event: impl FnOnce() -> String) {
         static IS_ON: LazyLock<bool> = LazyLock::new(|| std::env::var_os("BACKUP_TRACE").is_some());
         if *IS_ON {
             println!("{:?} {}", self.now, event());
         }
     }
 
-    pub fn everyone(&self) -> Vec<Who> {
+    pub(crate) fn everyone(&self) -> Vec<Who> {
         let clusters = self.clusters.iter().enumerate();
         clusters
             .flat_map(|(at, cluster)| (0..cluster.members.len()).map(move |member| (at, member)))
             .collect()
     }
 
-    pub fn run(&mut self, time: Duration) -> Checked {
+    pub(crate) fn run(&mut self, time: Duration) -> Checked {
         let end = self.now + time;
         while self.now < end {
             self.step()?;
@@ -75,7 +75,7 @@ impl World {
         Ok(())
     }
 
-    pub fn step(&mut self) -> Checked {
+    pub(crate) fn step(&mut self) -> Checked {
         self.now += self.step;
         if self.clusters.get(1).is_some_and(|second| second.end <= self.now) {
             self.halt(1, Duration::MAX);
@@ -121,7 +121,7 @@ impl World {
         self.check_step()
     }
 
-    pub fn poll(&mut self, who: Who) {
+    pub(crate) fn poll(&mut self, who: Who) {
         let view = self.clusters[who.0].view(self.now, who.1);
         let Some(process) = &mut self.clusters[who.0].members[who.1].process else {
             return;
@@ -149,14 +149,14 @@ impl World {
     }
 
     /// Ends a process. Its requests can still take effect.
-    pub fn kill(&mut self, who: Who) {
+    pub(crate) fn kill(&mut self, who: Who) {
         self.clusters[who.0].members[who.1].process = None;
         self.abandon(who, None);
         self.checks.failed_merges.retain(|(member, _)| *member != who);
     }
 
     /// Stops a member in order.
-    pub fn stop(&mut self, who: Who) {
+    pub(crate) fn stop(&mut self, who: Who) {
         let Some(process) = &mut self.clusters[who.0].members[who.1].process else {
             return;
         };
@@ -171,7 +171,7 @@ impl World {
     }
 
     /// Returns the members of a cluster that report that they upload.
-    pub fn uploaders(&self, cluster: usize) -> Vec<usize> {
+    pub(crate) fn uploaders(&self, cluster: usize) -> Vec<usize> {
         let members = self.clusters[cluster].members.iter().enumerate();
         let running = members.filter_map(|(at, member)| Some((at, member.process.as_ref()?)));
         running

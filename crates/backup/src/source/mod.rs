@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Returns the contents of a backup.
-pub fn backup_source(source: &SnapshotSource) -> snapshot::Source<'_> {
+pub(crate) fn backup_source(source: &SnapshotSource) -> snapshot::Source<'_> {
     snapshot::Source {
         view: &source.view,
         applied: source.applied,

@@ -16,7 +16,7 @@ const SECRET_LEN_MIN: usize = 16;
 
 support::seeded_bugs::declare! {
     /// Bugs that the tests of this module must find.
-    pub enum RedactionBug {
+    pub(crate) enum RedactionBug {
         /// The secret reaches the backup.
         SecretKept,
         /// Members of different releases take each other's backup for another history.

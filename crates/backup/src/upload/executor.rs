@@ -44,7 +44,12 @@ pub(crate) struct Executor {
 }
 
 impl Executor {
-    pub fn new(access: Access, member: Arc<dyn Member>, key: Option<Key>, metrics: Metrics) -> Executor {
+    pub(crate) fn new(
+        access: Access,
+        member: Arc<dyn Member>,
+        key: Option<Key>,
+        metrics: Metrics,
+    ) -> Executor {
         Executor {
             access,
             member,
@@ -59,12 +64,12 @@ impl Executor {
     }
 
     /// Returns whether the operation of a lane has advanced since the last call.
-    pub fn has_advanced(&self, lane: Lane) -> bool {
+    pub(crate) fn has_advanced(&self, lane: Lane) -> bool {
         self.progress[lane as usize].has_advanced()
     }
 
     /// Cleans up after a lane was cancelled.
-    pub fn cancel(&self, lane: Lane, was_running: bool) {
+    pub(crate) fn cancel(&self, lane: Lane, was_running: bool) {
         self.progress[lane as usize].cancel();
         if lane == Lane::Snapshot {
             *self.snapshot.lock() = None;
@@ -75,7 +80,7 @@ impl Executor {
         }
     }
 
-    pub async fn run(self: Arc<Self>, lane: Lane, operation: Operation) -> Result<Outcome> {
+    pub(crate) async fn run(self: Arc<Self>, lane: Lane, operation: Operation) -> Result<Outcome> {
         // Credentials that may not read must not make the destination grow for ever. The listing is then the only evidence.
         let unread = match (&operation, lane) {
             (Operation::Verify(_), Lane::Expire | Lane::Tidy) => Some(Outcome::Verified(Verdict::Intact)),

@@ -11,10 +11,10 @@ use tokio::time::Instant;
 #[derive(Clone)]
 pub(crate) struct Metrics {
     /// Time of the newest base snapshot of this member.
-    pub snapshot_time: IntGauge,
-    pub log_bytes: IntCounter,
-    pub snapshot_bytes: IntCounter,
-    pub failures: IntCounter,
+    pub(crate) snapshot_time: IntGauge,
+    pub(crate) log_bytes: IntCounter,
+    pub(crate) snapshot_bytes: IntCounter,
+    pub(crate) failures: IntCounter,
 }
 
 /// The metrics that are computed for each scrape, so that they do not depend on a task of the uploader.
@@ -25,7 +25,11 @@ struct HealthCollector {
 }
 
 impl Metrics {
-    pub fn register(registry: &Registry, state: Arc<State>, started: Instant) -> prometheus::Result<Metrics> {
+    pub(crate) fn register(
+        registry: &Registry,
+        state: Arc<State>,
+        started: Instant,
+    ) -> prometheus::Result<Metrics> {
         let bytes = IntCounterVec::new(
             Opts::new(
                 "quorate_backup_uploaded_bytes_total",

@@ -17,11 +17,11 @@ const BACKGROUND_PRIORITY: i32 = 10;
 
 /// The form of the object of a snapshot.
 pub(crate) struct Layout {
-    pub path: String,
-    pub key: Option<Key>,
+    pub(crate) path: String,
+    pub(crate) key: Option<Key>,
     /// Checksum of the log at its last entry.
-    pub link: Option<u32>,
-    pub part_bytes: usize,
+    pub(crate) link: Option<u32>,
+    pub(crate) part_bytes: usize,
 }
 
 /// Returns the size of the parts of a snapshot with about this size.

@@ -82,7 +82,6 @@ impl Uploader {
     }
 
     /// Creates an uploader whose [`Uploader::run`] is deterministic: it uses no thread, and only the clock of its runtime.
-    #[doc(hidden)]
     pub fn in_memory(
         options: Options,
         destination: &MemoryDestination,

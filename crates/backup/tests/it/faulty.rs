@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// A fault of the storage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Fault {
+pub(crate) enum Fault {
     None,
     /// Every request is denied.
     Denied,
@@ -59,7 +59,7 @@ impl MultipartUpload for Stalled {
 
 /// Storage that can fail.
 #[derive(Clone, Debug)]
-pub struct FaultyStore {
+pub(crate) struct FaultyStore {
     inner: Arc<InMemory>,
     fault: Arc<Mutex<Fault>>,
     /// Stalled uploads that were aborted.
@@ -67,7 +67,7 @@ pub struct FaultyStore {
 }
 
 impl FaultyStore {
-    pub fn new(fault: Fault) -> FaultyStore {
+    pub(crate) fn new(fault: Fault) -> FaultyStore {
         FaultyStore {
             inner: Arc::default(),
             aborted: Arc::default(),
@@ -75,7 +75,7 @@ impl FaultyStore {
         }
     }
 
-    pub fn set(&self, fault: Fault) {
+    pub(crate) fn set(&self, fault: Fault) {
         *self.fault.lock() = fault;
     }
 

@@ -19,9 +19,9 @@ pub(crate) enum Syntax {
 #[derive(Default, Debug)]
 pub(crate) struct Arguments {
     /// Names and unchecked values, in their order.
-    pub flags: Vec<(String, String)>,
+    pub(crate) flags: Vec<(String, String)>,
     /// The other arguments.
-    pub words: Vec<String>,
+    pub(crate) words: Vec<String>,
 }
 
 /// Splits a command line. `kind_of` returns `None` for the name of a flag that does not exist.
@@ -121,6 +121,7 @@ mod tests {
     use super::*;
 
     crate::flags! {
+        struct Values;
         "All" {
             "endpoints" List, "URLS", "a:1" => Full, "A list";
             "max-send-bytes" Signed, "BYTES", "7" => Full, "A size";

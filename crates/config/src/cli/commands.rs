@@ -4,19 +4,19 @@
 pub(crate) const SHELLS: &[&str] = &["bash", "zsh", "fish"];
 
 /// A command: the first word after `quorate`.
-pub struct Command {
+pub(crate) struct Command {
     /// The word.
-    pub name: &'static str,
+    pub(crate) name: &'static str,
     /// Its arguments, as help shows them.
-    pub arguments: &'static str,
+    pub(crate) arguments: &'static str,
     /// Words that shells complete after it.
-    pub words: &'static [&'static str],
+    pub(crate) words: &'static [&'static str],
     /// Description.
-    pub help: &'static str,
+    pub(crate) help: &'static str,
 }
 
 /// All commands, in the order in which help prints them.
-pub const COMMANDS: &[Command] = &[
+pub(crate) const COMMANDS: &[Command] = &[
     Command {
         name: "dev",
         arguments: "[--load] [--keep]",

@@ -8,7 +8,7 @@ use clap::{Arg, ArgAction, Command, ValueHint};
 use storage_engines::Engines;
 
 /// Returns a command with those of `flags` that have an effect.
-pub fn with_flags(flags: &[Flag], engines: Engines) -> Command {
+pub(crate) fn with_flags(flags: &[Flag], engines: Engines) -> Command {
     let flags = flags.iter().filter(|flag| flag.support == Support::Full);
     Command::new("quorate").args(flags.map(|flag| argument(&flag.for_engines(engines))))
 }
@@ -43,7 +43,7 @@ fn subcommand(command: &super::commands::Command) -> Command {
 }
 
 /// Returns the completion script for a shell, if it is one of [`super::commands::SHELLS`].
-pub fn completion(shell: &str, engines: Engines) -> Option<String> {
+pub(crate) fn completion(shell: &str, engines: Engines) -> Option<String> {
     let shell: clap_complete::Shell = super::commands::SHELLS
         .contains(&shell)
         .then(|| shell.parse().ok())??;

@@ -12,7 +12,7 @@ const WIDTH: usize = 100;
 const COLUMN: usize = 42;
 
 /// Example commands with explanations, for the help text and the manual page.
-pub const EXAMPLES: &[(&str, &str)] = &[
+pub(crate) const EXAMPLES: &[(&str, &str)] = &[
     ("quorate", "Start a member that stores its data in default.etcd"),
     (
         "quoratectl put greeting hello",
@@ -26,7 +26,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
 ];
 
 /// Example command for a member of a three-member cluster, line by line.
-pub const CLUSTER: &[&str] = &[
+pub(crate) const CLUSTER: &[&str] = &[
     "quorate --name n1 --data-dir /var/lib/quorate \\",
     "    --listen-client-urls http://10.0.0.1:2379 --advertise-client-urls http://10.0.0.1:2379 \\",
     "    --listen-peer-urls http://10.0.0.1:2380 --initial-advertise-peer-urls http://10.0.0.1:2380 \\",
@@ -34,7 +34,7 @@ pub const CLUSTER: &[&str] = &[
 ];
 
 /// Returns the short help text: examples and the most important flags.
-pub fn short(engines: Engines) -> String {
+pub(crate) fn short(engines: Engines) -> String {
     let mut text = start();
     if let Some(group) = groups().next() {
         write_group(&mut text, group, engines);
@@ -44,7 +44,7 @@ pub fn short(engines: Engines) -> String {
 }
 
 /// Returns the full help text: examples and all flags.
-pub fn long(engines: Engines) -> String {
+pub(crate) fn long(engines: Engines) -> String {
     let mut text = start();
     text.push_str(
         "\nUse --flag VALUE or --flag=VALUE, and --flag=false to turn a flag off. Defaults are in brackets.\n\
@@ -69,14 +69,14 @@ pub fn long(engines: Engines) -> String {
 }
 
 /// Returns the flags in groups, without groups that have no effect.
-pub fn groups() -> impl Iterator<Item = &'static [Flag]> {
+pub(crate) fn groups() -> impl Iterator<Item = &'static [Flag]> {
     FLAGS
         .chunk_by(|a, b| a.group == b.group)
         .filter(|group| group.iter().any(|flag| flag.support == Support::Full))
 }
 
 /// Returns the names of all flags with this support, with dashes.
-pub fn names(support: Support) -> Vec<String> {
+pub(crate) fn names(support: Support) -> Vec<String> {
     let flags = FLAGS.iter().filter(|flag| flag.support == support);
     flags.map(|flag| format!("--{}", flag.name)).collect()
 }

@@ -47,7 +47,7 @@ const FILES: &[(&str, &str)] = &[
 ];
 
 /// Returns the page in roff, for `man -l` and for packages.
-pub fn page(engines: Engines) -> String {
+pub(crate) fn page(engines: Engines) -> String {
     let description = format!(
         "quorate runs one member of a cluster. A cluster usually has three or five members, and is available while \
          a majority of them are running. A single member also works.\n\n\

@@ -6,5 +6,5 @@ pub mod commands;
 pub(crate) mod grammar;
 pub(crate) mod help;
 pub(crate) mod manual;
-pub mod suggest;
+pub(crate) mod suggest;
 pub(crate) mod usage_error;

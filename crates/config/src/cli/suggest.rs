@@ -4,7 +4,7 @@
 const SIMILARITY_MIN: f64 = 0.88;
 
 /// Returns the candidate that is most similar to `word`, if one is similar enough.
-pub fn closest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub(crate) fn closest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     candidates
         .into_iter()
         .map(|candidate| (strsim::jaro_winkler(word, candidate), candidate))

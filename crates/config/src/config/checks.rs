@@ -34,7 +34,7 @@ pub(super) fn check_features(settings: &Settings) -> Result<(), SettingsError> {
 }
 
 /// Returns the first error. The messages are etcd's.
-pub fn run(config: &Config, settings: &Settings) -> Result<(), SettingsError> {
+pub(crate) fn run(config: &Config, settings: &Settings) -> Result<(), SettingsError> {
     let invalid = |reason: String| Err(SettingsError(reason));
     let bound = [
         &config.listen_peer,

@@ -12,7 +12,7 @@ use std::time::Duration;
 use storage_engines::{Engine, Engines};
 
 /// Parses URLs. As in etcd, the result is sorted and has no duplicates.
-pub fn urls(texts: &[String]) -> Result<Vec<Address>, SettingsError> {
+pub(crate) fn urls(texts: &[String]) -> Result<Vec<Address>, SettingsError> {
     let urls = texts.iter().map(|text| Address::parse(text));
     let mut urls = urls.collect::<Result<Vec<_>, _>>()?;
     urls.sort_by_key(Address::to_string);
@@ -20,7 +20,7 @@ pub fn urls(texts: &[String]) -> Result<Vec<Address>, SettingsError> {
     Ok(urls)
 }
 
-pub fn bcrypt_cost(values: &Values, warnings: &mut Vec<String>) -> u32 {
+pub(crate) fn bcrypt_cost(values: &Values, warnings: &mut Vec<String>) -> u32 {
     match values.bcrypt_cost {
         cost @ 4..=31 => cost as u32,
         cost => {
@@ -30,7 +30,7 @@ pub fn bcrypt_cost(values: &Values, warnings: &mut Vec<String>) -> u32 {
     }
 }
 
-pub fn space(values: &Values) -> Result<node::SpaceOptions, SettingsError> {
+pub(crate) fn space(values: &Values) -> Result<node::SpaceOptions, SettingsError> {
     Ok(node::SpaceOptions {
         alarm_clear_delay: Some(values.quota_alarm_clear_delay).filter(|delay| !delay.is_zero()),
         warning_percent: Some(values.quota_warning_percent).filter(|percent| *percent != 0),
@@ -38,7 +38,7 @@ pub fn space(values: &Values) -> Result<node::SpaceOptions, SettingsError> {
     })
 }
 
-pub fn engine(values: &Values, engines: Engines) -> Result<Engine, SettingsError> {
+pub(crate) fn engine(values: &Values, engines: Engines) -> Result<Engine, SettingsError> {
     let name = &values.storage_backend;
     let unknown = || {
         SettingsError(format!(
@@ -48,7 +48,7 @@ pub fn engine(values: &Values, engines: Engines) -> Result<Engine, SettingsError
     engines.find(name).ok_or_else(unknown)
 }
 
-pub fn initial_cluster(values: &Values, advertised: &[Address]) -> String {
+pub(crate) fn initial_cluster(values: &Values, advertised: &[Address]) -> String {
     if !["", DEFAULT_INITIAL_CLUSTER].contains(&&*values.initial_cluster) {
         return values.initial_cluster.clone();
     }
@@ -56,7 +56,7 @@ pub fn initial_cluster(values: &Values, advertised: &[Address]) -> String {
     entries.collect::<Vec<_>>().join(",")
 }
 
-pub fn log(values: &Values) -> Result<telemetry::logging::Options, SettingsError> {
+pub(crate) fn log(values: &Values) -> Result<telemetry::logging::Options, SettingsError> {
     let mut outputs = Vec::new();
     for output in &values.log_outputs {
         // etcd's logger also takes a file as a URL.
@@ -77,7 +77,7 @@ pub fn log(values: &Values) -> Result<telemetry::logging::Options, SettingsError
     }
 }
 
-pub fn backup(values: &Values) -> Result<Option<Backup>, SettingsError> {
+pub(crate) fn backup(values: &Values) -> Result<Option<Backup>, SettingsError> {
     if values.backup_destination.is_empty() {
         return Ok(None);
     }
@@ -100,7 +100,7 @@ pub fn backup(values: &Values) -> Result<Option<Backup>, SettingsError> {
     }))
 }
 
-pub fn restore_on_start(values: &Values, engines: Engines) -> Result<bool, SettingsError> {
+pub(crate) fn restore_on_start(values: &Values, engines: Engines) -> Result<bool, SettingsError> {
     let engine = engines.find(&values.storage_backend);
     let has_service = !values.discovery.is_empty() || !values.discovery_endpoints.is_empty();
     let missing = match values.backup_restore_on_start {
@@ -114,7 +114,7 @@ pub fn restore_on_start(values: &Values, engines: Engines) -> Result<bool, Setti
     )))
 }
 
-pub fn leader_loss_timeout(
+pub(crate) fn leader_loss_timeout(
     text: &str,
     election_timeout: Duration,
 ) -> Result<Option<Duration>, SettingsError> {
@@ -129,7 +129,7 @@ pub fn leader_loss_timeout(
     }
 }
 
-pub fn leader_priority(priority: u64) -> Result<u16, SettingsError> {
+pub(crate) fn leader_priority(priority: u64) -> Result<u16, SettingsError> {
     let wrong = |_| {
         SettingsError(format!(
             "--leader-priority must be between 0 and 65535, not {priority}"
@@ -138,7 +138,7 @@ pub fn leader_priority(priority: u64) -> Result<u16, SettingsError> {
     priority.try_into().map_err(wrong)
 }
 
-pub fn unused_member_id(text: &str) -> Result<Option<u64>, SettingsError> {
+pub(crate) fn unused_member_id(text: &str) -> Result<Option<u64>, SettingsError> {
     let wrong = |_| {
         SettingsError(format!(
             "--unsafe-unused-member-id must be a hexadecimal ID as in `member list`, not {text:?}"
@@ -149,7 +149,10 @@ pub fn unused_member_id(text: &str) -> Result<Option<u64>, SettingsError> {
         .transpose()
 }
 
-pub fn auto_compaction(values: &Values, warnings: &mut Vec<String>) -> Result<AutoCompaction, SettingsError> {
+pub(crate) fn auto_compaction(
+    values: &Values,
+    warnings: &mut Vec<String>,
+) -> Result<AutoCompaction, SettingsError> {
     let retention = values.auto_compaction_retention.trim();
     let counts_revisions = values.auto_compaction_mode == "revision";
     let unsigned = retention.strip_prefix('-').unwrap_or(retention);

@@ -14,7 +14,7 @@ pub(super) fn is_default(settings: &Settings, flag: &crate::flag::Flag) -> bool 
 }
 
 /// Returns the warnings about settings that are unknown, obsolete or without effect.
-pub fn collect(settings: &Settings, values: &Values) -> Vec<String> {
+pub(crate) fn collect(settings: &Settings, values: &Values) -> Vec<String> {
     let mut warnings = settings.warnings.clone();
     if values.max_request_bytes > REQUEST_BYTES_WARN {
         warnings.push(format!(

@@ -14,7 +14,7 @@ use crate::value;
 use storage_engines::Engines;
 use yaml::{Entry, Node};
 
-pub use yaml::decode;
+pub(crate) use yaml::decode;
 
 /// A key whose value is not a plain one. No flag can set it.
 #[derive(Clone, Copy)]
@@ -43,7 +43,7 @@ const ALIASES: &[(&str, &str)] = &[
 ];
 
 /// Reads a file's text.
-pub fn parse(text: &str, engines: Engines) -> Result<Settings, SettingsError> {
+pub(crate) fn parse(text: &str, engines: Engines) -> Result<Settings, SettingsError> {
     let text = text.trim_start_matches('\u{feff}');
     match (read(text, engines), document::find_slip(text)) {
         (Err(SettingsError(error)), Some(slip)) => Err(SettingsError(format!("{error}; {slip}"))),

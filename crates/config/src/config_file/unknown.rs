@@ -52,7 +52,7 @@ const SECURITY_WORDS: &[&str] = &[
 ];
 
 /// Names an unknown entry of a group, and the key that was probably meant. `None` for a template.
-pub fn describe(group: &str, entry: &Entry) -> Option<String> {
+pub(crate) fn describe(group: &str, entry: &Entry) -> Option<String> {
     let meant = meant(group, &entry.key);
     if entry.is_template && meant.is_none() && group.is_empty() {
         return None;
@@ -70,7 +70,12 @@ pub fn describe(group: &str, entry: &Entry) -> Option<String> {
 }
 
 /// Adds the values under an unknown entry to the ignored ones. `message` describes the entry.
-pub fn record(group: &str, entry: &Entry, message: &str, settings: &mut Settings) -> Result<(), String> {
+pub(crate) fn record(
+    group: &str,
+    entry: &Entry,
+    message: &str,
+    settings: &mut Settings,
+) -> Result<(), String> {
     let mut values = ignored_values(group, entry);
     let Some(security) = security_values(group, entry) else {
         return Err(format!(
@@ -91,7 +96,7 @@ pub fn record(group: &str, entry: &Entry, message: &str, settings: &mut Settings
 }
 
 /// Returns the value of an obsolete key whose successor is a security setting. `named` describes the key.
-pub fn obsolete_value(path: &str, entry: &Entry, named: &str) -> Option<Ignored> {
+pub(crate) fn obsolete_value(path: &str, entry: &Entry, named: &str) -> Option<Ignored> {
     let flag = flag::find_key(obsolete::successor(path).filter(|key| is_security_key(key))?)?;
     Some(Ignored {
         flag: Some(flag.name),
@@ -146,7 +151,7 @@ fn ignored_values(group: &str, entry: &Entry) -> Vec<Ignored> {
 }
 
 /// Returns the settings in an earlier `value` at `path`, which the entry `by` replaces because it has the same key.
-pub fn replaced_values(path: &str, value: &Node, by: &Entry) -> Vec<Ignored> {
+pub(crate) fn replaced_values(path: &str, value: &Node, by: &Entry) -> Vec<Ignored> {
     if let Node::Map(entries) = value {
         let inner = |entry: &Entry| replaced_values(&join(path, &entry.key), &entry.value, by);
         return entries.iter().flat_map(inner).collect();

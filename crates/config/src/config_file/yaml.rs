@@ -15,7 +15,7 @@ const BINARY: (&str, &str) = ("!!binary ", "!_binary ");
 
 /// A value.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Node {
+pub(super) enum Node {
     Null,
     Scalar { text: String, is_quoted: bool },
     List(Vec<Node>),
@@ -24,20 +24,20 @@ pub enum Node {
 
 /// A key of a mapping with its value.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Entry {
-    pub key: String,
-    pub value: Node,
+pub(super) struct Entry {
+    pub(crate) key: String,
+    pub(crate) value: Node,
     /// `None` if the key has escapes.
-    pub line: Option<usize>,
+    pub(crate) line: Option<usize>,
     /// The value has an anchor, and an alias refers to it.
-    pub is_template: bool,
+    pub(crate) is_template: bool,
     /// The values of earlier entries with the same key.
-    pub replaced: Vec<Node>,
+    pub(crate) replaced: Vec<Node>,
 }
 
 impl Entry {
     /// Puts the line number in front of a message.
-    pub fn message(&self, text: impl fmt::Display) -> String {
+    pub(crate) fn message(&self, text: impl fmt::Display) -> String {
         match self.line {
             Some(line) => format!("line {line}: {text}"),
             None => text.to_string(),
@@ -46,12 +46,12 @@ impl Entry {
 }
 
 /// Decodes a file: UTF-8, or UTF-16 with a byte order mark.
-pub fn decode(bytes: &[u8]) -> Result<String, String> {
+pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
     document::text(bytes).map_err(|error| error.to_string())
 }
 
 /// Returns the documents of a text. An invalid one is the last.
-pub fn documents(text: &str) -> Vec<Result<Node, String>> {
+pub(crate) fn documents(text: &str) -> Vec<Result<Node, String>> {
     let text = text.replace(BINARY.0, BINARY.1);
     let pass = || serde_yaml::Deserializer::from_str(&text);
     let mut found = Vec::new();
@@ -291,7 +291,7 @@ impl<'de> Visitor<'de> for TokenIn<'_> {
 }
 
 /// Reads a node as a type of serde.
-pub fn deserialize<T: serde::de::DeserializeOwned>(node: &Node) -> Result<T, String> {
+pub(crate) fn deserialize<T: serde::de::DeserializeOwned>(node: &Node) -> Result<T, String> {
     serde_yaml::from_value(to_value(node)).map_err(|error| error.to_string())
 }
 
@@ -309,7 +309,7 @@ fn to_value(node: &Node) -> Value {
 }
 
 /// Returns the text of the number or truth value for which an unquoted scalar stands.
-pub fn typed_text(scalar: &str) -> Option<String> {
+pub(crate) fn typed_text(scalar: &str) -> Option<String> {
     match serde_yaml::from_str(scalar).ok()? {
         Value::Bool(value) => Some(value.to_string()),
         Value::Number(number) if number.is_f64() => Some(number.as_f64()?.to_string()),

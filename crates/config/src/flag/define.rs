@@ -5,7 +5,8 @@ use std::time::Duration;
 
 pub use pastey::paste;
 
-/// Defines `FLAGS` and `Values`, which has one typed field for each flag. A row has this form:
+/// Defines `FLAGS` and `Values`, which has one typed field for each flag. The first line declares that struct with its
+/// visibility. A row has this form:
 ///
 /// ```text
 /// "name" KIND, "PLACEHOLDER", "default" at "key.in.a.file" => SUPPORT, "Description";
@@ -14,12 +15,12 @@ pub use pastey::paste;
 /// Without `at`, the key is the name. A number with the placeholder `BYTES` or `MB` also takes a size such as `8GiB`.
 #[macro_export]
 macro_rules! flags {
-    ($($group:literal {
+    ($vis:vis struct Values; $($group:literal {
         $($name:literal $kind:ident $(($words:expr))?, $value:literal, $default:tt $(at $key:literal)?
             => $support:ident, $help:literal;)*
     })*) => {
         /// All flags, group by group, in the order in which help prints them.
-        pub const FLAGS: &[$crate::flag::Flag] = &[
+        pub(crate) const FLAGS: &[$crate::flag::Flag] = &[
             $($($crate::flag::Flag {
                 name: $name,
                 group: $group,
@@ -37,13 +38,13 @@ macro_rules! flags {
             #[derive(Clone, PartialEq, Debug)]
             #[non_exhaustive]
             #[allow(missing_docs, dead_code, reason = "the table describes the flags, and some have no effect")]
-            pub struct Values {
+            $vis struct Values {
                 $($(pub [<$name>]: $crate::flags!(@type $kind),)*)*
             }
 
             impl Values {
                 /// Converts normalized texts, which `given` returns by name. The other flags get their defaults.
-                pub fn new<'a>(given: impl Fn(&str) -> Option<&'a str>) -> Values {
+                pub(crate) fn new<'a>(given: impl Fn(&str) -> Option<&'a str>) -> Values {
                     use $crate::flag::define::Field;
                     Values {
                         $($([<$name>]: Field::from_text(given($name).unwrap_or($default)),)*)*

@@ -28,7 +28,7 @@ const RENAMED: &[&str] = &[
 ];
 
 /// Flags that have become feature gates.
-pub const GATES: &[(Flag, &str)] = &[
+pub(crate) const GATES: &[(Flag, &str)] = &[
     (
         switch("experimental-compact-hash-check-enabled"),
         "CompactHashCheck",

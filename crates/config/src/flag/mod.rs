@@ -1,6 +1,5 @@
 //! Command-line flags: their names, value types and keys in a configuration file.
 
-#[doc(hidden)]
 #[macro_use]
 pub mod define;
 pub(crate) mod experimental;
@@ -9,7 +8,8 @@ mod table;
 
 use std::borrow::Cow;
 use storage_engines::Engines;
-pub use table::{FLAGS, Values};
+pub(crate) use table::FLAGS;
+pub use table::Values;
 
 /// The form of a flag's value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -64,7 +64,7 @@ pub struct Flag {
 
 impl Flag {
     /// Returns what help shows in place of the value; empty for flags without one.
-    pub fn placeholder(&self) -> Cow<'static, str> {
+    pub(crate) fn placeholder(&self) -> Cow<'static, str> {
         match self.kind {
             Kind::Word(words) if self.value.is_empty() => words.join("|").into(),
             _ => self.value.into(),
@@ -90,13 +90,13 @@ impl Flag {
     }
 
     /// Returns whether the value is the path of a file or a directory.
-    pub fn is_path(&self) -> bool {
+    pub(crate) fn is_path(&self) -> bool {
         matches!(self.value, "FILE" | "DIR")
     }
 }
 
 /// Returns the flag with this name.
-pub fn find(name: &str) -> Option<&'static Flag> {
+pub(crate) fn find(name: &str) -> Option<&'static Flag> {
     FLAGS
         .iter()
         .find(|flag| flag.name == name)
@@ -104,7 +104,7 @@ pub fn find(name: &str) -> Option<&'static Flag> {
 }
 
 /// Returns the flag that this key of a configuration file sets.
-pub fn find_key(key: &str) -> Option<&'static Flag> {
+pub(crate) fn find_key(key: &str) -> Option<&'static Flag> {
     FLAGS
         .iter()
         .find(|flag| !key.is_empty() && flag.key == key)
@@ -112,7 +112,7 @@ pub fn find_key(key: &str) -> Option<&'static Flag> {
 }
 
 /// Flags from etcd's first years that are still accepted and do nothing.
-pub const IGNORED: &[&str] = &[
+pub(crate) const IGNORED: &[&str] = &[
     "cluster-active-size",
     "cluster-remove-delay",
     "cluster-sync-interval",
@@ -131,7 +131,7 @@ pub const IGNORED: &[&str] = &[
 ];
 
 /// Keys that etcd's sample configuration file still contains, and that etcd 3.7 ignores too.
-pub const IGNORED_KEYS: &[&str] = &[
+pub(crate) const IGNORED_KEYS: &[&str] = &[
     "discovery-fallback",
     "proxy",
     "proxy-dial-timeout",

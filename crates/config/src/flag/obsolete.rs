@@ -36,7 +36,7 @@ const KEYS: &[(&str, &str)] = &[
 ];
 
 /// Returns the kind of the obsolete flag with this name.
-pub fn find(name: &str) -> Option<Kind> {
+pub(crate) fn find(name: &str) -> Option<Kind> {
     let listed = FLAGS.iter().find(|(flag, _)| *flag == name);
     let ancient = || IGNORED.contains(&name).then_some(Kind::Bool);
     listed.map(|(_, kind)| *kind).or_else(ancient)
@@ -48,7 +48,7 @@ pub(crate) fn successor(key: &str) -> Option<&'static str> {
 }
 
 /// Returns the obsolete key as a warning names it, or `None` for another key.
-pub fn describe_key(key: &str) -> Option<String> {
+pub(crate) fn describe_key(key: &str) -> Option<String> {
     if let Some(successor) = successor(key) {
         return Some(format!("key {key:?} (replaced by {successor:?})"));
     }

@@ -4,6 +4,8 @@
 use storage_engines::{BUILT_IN_NAMES, DEFAULT_NAME};
 
 flags! {
+    pub struct Values;
+
     "Member" {
         "name" Text, "NAME", "default" => Full,
             "Member name, as used in --initial-cluster";

@@ -15,9 +15,9 @@ mod tests;
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Ignored {
     /// The flag that it is meant for. `None` if nothing resembles its name.
-    pub flag: Option<&'static str>,
-    pub value: String,
-    pub source: Source,
+    pub(crate) flag: Option<&'static str>,
+    pub(crate) value: String,
+    pub(crate) source: Source,
 }
 
 /// Where an ignored value comes from.

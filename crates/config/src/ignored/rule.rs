@@ -16,8 +16,8 @@ pub(super) enum Stake {
 /// The contents of the directory that is in effect, and of the one that the ignored setting names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Directories {
-    pub used_has_data: bool,
-    pub named_has_data: bool,
+    pub(crate) used_has_data: bool,
+    pub(crate) named_has_data: bool,
 }
 
 /// How sure it is that the operator wants the ignored value.

@@ -12,11 +12,11 @@ const BODY_BYTES_MAX: usize = 1 << 20;
 const ATTRIBUTE_BYTES_MAX: usize = 1 << 10;
 
 /// Sends each line as a log record. Each write must consist of whole lines.
-pub struct CollectorOutput(LogExporter);
+pub(crate) struct CollectorOutput(LogExporter);
 
 impl CollectorOutput {
     /// Prepares the output. Does not connect yet.
-    pub fn new(options: &telemetry::otlp::Options) -> io::Result<CollectorOutput> {
+    pub(crate) fn new(options: &telemetry::otlp::Options) -> io::Result<CollectorOutput> {
         LogExporter::new(options, "quorate.audit").map(CollectorOutput)
     }
 }

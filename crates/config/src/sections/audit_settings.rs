@@ -54,7 +54,7 @@ enum TypeName {
 }
 
 /// Returns the rules of a configuration without any: everything but reads is recorded.
-pub fn default_rules() -> Vec<RuleSettings> {
+pub(crate) fn default_rules() -> Vec<RuleSettings> {
     vec![RuleSettings {
         level: LevelName::Metadata,
         users: Vec::new(),
@@ -70,7 +70,7 @@ pub fn default_rules() -> Vec<RuleSettings> {
 
 impl AuditSettings {
     /// Rejects invalid URLs, and rules that cannot have an effect.
-    pub fn check(&self) -> Result<(), SettingsError> {
+    pub(crate) fn check(&self) -> Result<(), SettingsError> {
         if self.output.is_empty() && self.rules != default_rules() {
             return Err(SettingsError(
                 "audit.rules has no effect without audit.output".to_owned(),

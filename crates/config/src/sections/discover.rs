@@ -54,7 +54,7 @@ pub struct RegistryOptions {
 
 impl Source {
     /// Reads the flags. The errors are etcd's.
-    pub fn from_settings(settings: &Settings) -> Result<Source, SettingsError> {
+    pub(crate) fn from_settings(settings: &Settings) -> Result<Source, SettingsError> {
         let invalid = |reason: &str| Err(SettingsError(reason.to_owned()));
         let values = settings.values();
         let endpoints = &values.discovery_endpoints;

@@ -9,19 +9,19 @@ use std::net::IpAddr;
 
 /// Clients with limits of their own.
 #[derive(Clone, Default, PartialEq, Debug)]
-pub struct ListedClients {
+pub(crate) struct ListedClients {
     /// By user name.
-    pub users: BTreeMap<String, OwnLimits>,
+    pub(crate) users: BTreeMap<String, OwnLimits>,
     /// By common name.
-    pub certificates: BTreeMap<String, OwnLimits>,
+    pub(crate) certificates: BTreeMap<String, OwnLimits>,
     /// By address.
-    pub addresses: BTreeMap<IpAddr, OwnLimits>,
+    pub(crate) addresses: BTreeMap<IpAddr, OwnLimits>,
 }
 
 /// Limits of a listed client. The others are the same as for all clients.
 #[derive(Clone, Copy, Default, PartialEq, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub struct OwnLimits {
+pub(crate) struct OwnLimits {
     #[serde(deserialize_with = "number")]
     requests_per_second: Option<u64>,
     #[serde(deserialize_with = "number")]
@@ -58,7 +58,7 @@ fn read<'de, D: Deserializer<'de>>(
 
 impl ListedClients {
     /// Returns the limits of all clients. `default` applies to those that are not listed.
-    pub fn options(&self, default: Limits) -> Options {
+    pub(crate) fn options(&self, default: Limits) -> Options {
         let named = |clients: &BTreeMap<String, OwnLimits>| {
             let clients = clients.iter();
             clients

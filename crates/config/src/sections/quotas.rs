@@ -11,7 +11,7 @@ enum Limit {
 }
 
 /// Parses the flags `quota-prefixes` and `quota-users`. Several limits of one prefix or user are combined.
-pub fn parse(prefixes: &str, users: &str) -> Result<Vec<Quota>, SettingsError> {
+pub(crate) fn parse(prefixes: &str, users: &str) -> Result<Vec<Quota>, SettingsError> {
     let mut quotas = BTreeMap::new();
     let prefixes = value::list(prefixes)
         .into_iter()

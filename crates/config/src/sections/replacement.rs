@@ -5,7 +5,7 @@ use crate::settings::SettingsError;
 use state_machine::membership::{HEALTH_INTERVAL, ReplacementPolicy};
 
 /// Reads the settings. Returns `None` if automatic replacement is off.
-pub fn policy(values: &Values) -> Result<Option<ReplacementPolicy>, SettingsError> {
+pub(crate) fn policy(values: &Values) -> Result<Option<ReplacementPolicy>, SettingsError> {
     let policy = ReplacementPolicy {
         target_voters: values.target_voters as usize,
         replace_after: values.replace_after,

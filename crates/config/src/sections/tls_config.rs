@@ -30,14 +30,14 @@ pub struct TlsEndpointConfig {
 
 /// The flags for one [`TlsEndpointConfig`].
 pub(crate) struct EndpointFlags<'a> {
-    pub certificate: (&'a str, &'a str),
+    pub(crate) certificate: (&'a str, &'a str),
     client_certificate: (&'a str, &'a str),
-    pub trusted_ca: &'a str,
+    pub(crate) trusted_ca: &'a str,
     client_auth: bool,
-    pub crl: &'a str,
-    pub common_names: &'a [String],
-    pub hostnames: &'a [String],
-    pub auto: bool,
+    pub(crate) crl: &'a str,
+    pub(crate) common_names: &'a [String],
+    pub(crate) hostnames: &'a [String],
+    pub(crate) auto: bool,
     skip_san_verification: bool,
 }
 
@@ -98,7 +98,7 @@ impl TlsEndpointConfig {
     }
 
     /// Returns whether client certificates identify users.
-    pub fn has_users(&self) -> bool {
+    pub(crate) fn has_users(&self) -> bool {
         self.tls.require_certificate && self.has_certificate()
     }
 

@@ -20,7 +20,7 @@ pub struct Tracing {
 
 impl Tracing {
     /// Returns `None` if tracing is disabled. Like etcd, does not check the other settings then.
-    pub fn from_settings(settings: &Settings) -> Result<Option<Tracing>, SettingsError> {
+    pub(crate) fn from_settings(settings: &Settings) -> Result<Option<Tracing>, SettingsError> {
         let values = settings.values();
         if !values.enable_distributed_tracing {
             return Ok(None);

@@ -44,7 +44,7 @@ pub trait Host: Send + Sync {
 
 /// Counts the memory of a query, and ends its slices.
 pub(crate) struct Budget {
-    pub host: Box<dyn Host>,
+    pub(crate) host: Box<dyn Host>,
     state: Mutex<State>,
 }
 
@@ -71,7 +71,7 @@ pub(crate) struct Held<'a> {
 }
 
 impl Budget {
-    pub fn new(host: Box<dyn Host>) -> Budget {
+    pub(crate) fn new(host: Box<dyn Host>) -> Budget {
         Budget {
             host,
             state: Mutex::default(),
@@ -79,12 +79,12 @@ impl Budget {
     }
 
     /// Returns a budget for callers that bound their work themselves.
-    pub fn unlimited() -> Budget {
+    pub(crate) fn unlimited() -> Budget {
         Budget::new(Box::new(Unlimited))
     }
 
     /// Charges memory that is about to be used.
-    pub fn hold(&self, bytes: usize) -> Result<Held<'_>> {
+    pub(crate) fn hold(&self, bytes: usize) -> Result<Held<'_>> {
         let mut held = Held {
             budget: self,
             bytes: 0,
@@ -94,7 +94,7 @@ impl Budget {
     }
 
     /// Charges a result of this size until the next response has been sent.
-    pub fn keep(&self, bytes: usize) -> Result<()> {
+    pub(crate) fn keep(&self, bytes: usize) -> Result<()> {
         self.take(bytes + RESULT_BYTES)?;
         let mut state = self.state.lock();
         state.kept += bytes + RESULT_BYTES;
@@ -103,31 +103,31 @@ impl Budget {
     }
 
     /// Returns whether the next response should take no further result.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.state.lock().response_bytes >= RESPONSE_BYTES
     }
 
     /// Charges the part of a finished response that was not charged with its results.
-    pub fn keep_response(&self, bytes: usize) -> Result<()> {
+    pub(crate) fn keep_response(&self, bytes: usize) -> Result<()> {
         let kept = self.state.lock().kept;
         self.keep(bytes.saturating_sub(kept))
     }
 
     /// Ends the charge for a response that has been sent.
-    pub fn release_response(&self) {
+    pub(crate) fn release_response(&self) {
         let state = &mut *self.state.lock();
         state.used -= std::mem::take(&mut state.kept);
         state.response_bytes = 0;
     }
 
     /// Begins a slice of at most `time`.
-    pub fn begin_slice(&self, time: Duration) {
+    pub(crate) fn begin_slice(&self, time: Duration) {
         let mut state = self.state.lock();
         (state.deadline, state.steps, state.is_over) = (Some(self.host.now() + time), 0, false);
     }
 
     /// Returns the memory that is no longer used to the host.
-    pub fn end_slice(&self) {
+    pub(crate) fn end_slice(&self) {
         let mut state = self.state.lock();
         if self.host.charge(state.used).is_ok() {
             state.charged = state.used;
@@ -135,7 +135,7 @@ impl Budget {
     }
 
     /// Counts work. Returns whether the time of the slice is over.
-    pub fn spend(&self, steps: usize) -> bool {
+    pub(crate) fn spend(&self, steps: usize) -> bool {
         let mut state = self.state.lock();
         state.steps = state.steps.saturating_add(steps);
         if state.steps >= CHECK_STEPS {
@@ -146,7 +146,7 @@ impl Budget {
     }
 
     /// Counts work. If the time of the slice is over, waits for the next one.
-    pub async fn pause(&self, steps: usize) {
+    pub(crate) async fn pause(&self, steps: usize) {
         if self.spend(steps) {
             next_slice().await;
         }
@@ -167,25 +167,25 @@ impl Budget {
 
 impl Held<'_> {
     /// Charges more memory that is about to be used.
-    pub fn grow(&mut self, bytes: usize) -> Result<()> {
+    pub(crate) fn grow(&mut self, bytes: usize) -> Result<()> {
         self.budget.take(bytes)?;
         self.bytes += bytes;
         Ok(())
     }
 
     /// Ends the charge for some of the memory.
-    pub fn shrink(&mut self, bytes: usize) {
+    pub(crate) fn shrink(&mut self, bytes: usize) {
         let bytes = bytes.min(self.bytes);
         self.bytes -= bytes;
         self.budget.state.lock().used -= bytes;
     }
 
     /// Keeps the charge until the end of the query.
-    pub fn keep_to_end(mut self) {
+    pub(crate) fn keep_to_end(mut self) {
         self.bytes = 0;
     }
 
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 }

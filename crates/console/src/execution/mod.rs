@@ -5,7 +5,7 @@
 //! current permissions. The host is either a member or `quoratectl console`, which reads through etcd's API. On a member,
 //! all queries share one low-priority thread, and users take turns.
 
-pub mod budget;
-pub mod query;
-pub mod reader;
-pub mod source;
+pub(crate) mod budget;
+pub(crate) mod query;
+pub(crate) mod reader;
+pub(crate) mod source;

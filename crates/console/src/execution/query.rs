@@ -37,9 +37,9 @@ pub enum Step<R> {
 
 /// State that the code of a query shares with its [`Query`].
 pub(crate) struct Run<R> {
-    pub reader: Reader<'static>,
+    pub(crate) reader: Reader<'static>,
     /// The requested keys.
-    pub range: KeyRange,
+    pub(crate) range: KeyRange,
     output: Mutex<Output<R>>,
 }
 
@@ -115,12 +115,12 @@ impl<R: Message + 'static> Query<R> {
 }
 
 impl<R> Run<R> {
-    pub fn host(&self) -> &dyn Host {
+    pub(crate) fn host(&self) -> &dyn Host {
         &*self.reader.budget.host
     }
 
     /// Returns the header for a response at a revision.
-    pub fn header(&self, revision: i64) -> Option<ResponseHeader> {
+    pub(crate) fn header(&self, revision: i64) -> Option<ResponseHeader> {
         Some(ResponseHeader {
             revision,
             ..self.host().header()
@@ -128,12 +128,12 @@ impl<R> Run<R> {
     }
 
     /// Returns whether keys were left out, because the caller may not read them.
-    pub fn is_restricted(&self) -> bool {
+    pub(crate) fn is_restricted(&self) -> bool {
         self.output.lock().is_restricted
     }
 
     /// Sends a response of a stream, if it has results or the client has waited long.
-    pub async fn send(&self, response: R, has_results: bool) {
+    pub(crate) async fn send(&self, response: R, has_results: bool) {
         let now = self.host().now();
         {
             let mut output = self.output.lock();

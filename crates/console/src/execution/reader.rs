@@ -17,28 +17,28 @@ const KEY_STEPS: usize = 256;
 
 /// Data of one slice.
 pub(crate) struct Access<'a> {
-    pub source: Arc<dyn Source + 'a>,
+    pub(crate) source: Arc<dyn Source + 'a>,
     /// Sorted ranges that the caller may read.
-    pub keys: Vec<KeyRange>,
+    pub(crate) keys: Vec<KeyRange>,
 }
 
 /// Reads for one query.
 pub(crate) struct Reader<'a> {
-    pub budget: Budget,
+    pub(crate) budget: Budget,
     /// `None` between slices, because a view keeps compaction from freeing space.
     access: Mutex<Option<Arc<Access<'a>>>>,
 }
 
 /// A change in the history.
 pub(crate) struct ReadChange {
-    pub at: RevisionKey,
-    pub kind: EventKind,
-    pub kv: Kv,
-    pub prev_kv: Option<Kv>,
+    pub(crate) at: RevisionKey,
+    pub(crate) kind: EventKind,
+    pub(crate) kv: Kv,
+    pub(crate) prev_kv: Option<Kv>,
 }
 
 impl<'a> Reader<'a> {
-    pub fn new(budget: Budget) -> Reader<'a> {
+    pub(crate) fn new(budget: Budget) -> Reader<'a> {
         Reader {
             budget,
             access: Mutex::default(),
@@ -46,7 +46,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns a reader without limits. [`at_once`] runs its reads.
-    pub fn of_view(view: &'a View, keys: &[KeyRange]) -> Reader<'a> {
+    pub(crate) fn of_view(view: &'a View, keys: &[KeyRange]) -> Reader<'a> {
         let reader = Reader::new(Budget::unlimited());
         reader.set_access(Some(Access {
             source: Arc::new(view),
@@ -55,7 +55,7 @@ impl<'a> Reader<'a> {
         reader
     }
 
-    pub fn set_access(&self, access: Option<Access<'a>>) {
+    pub(crate) fn set_access(&self, access: Option<Access<'a>>) {
         *self.access.lock() = access.map(Arc::new);
     }
 
@@ -65,12 +65,12 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the parts of a range that the caller may read.
-    pub fn readable(&self, range: &KeyRange) -> Vec<KeyRange> {
+    pub(crate) fn readable(&self, range: &KeyRange) -> Vec<KeyRange> {
         ranges::intersect(&self.access().keys, range)
     }
 
     /// Returns whether the caller may read a key.
-    pub fn may_read(&self, key: &[u8]) -> bool {
+    pub(crate) fn may_read(&self, key: &[u8]) -> bool {
         self.access().keys.iter().any(|range| range.contains(key))
     }
 
@@ -80,28 +80,28 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the revision to read at: the latest for 0 or less. Fails if it cannot be read.
-    pub fn resolve(&self, revision: i64) -> Result<i64> {
+    pub(crate) fn resolve(&self, revision: i64) -> Result<i64> {
         let latest = self.access().source.latest(revision.max(0))?;
         Ok(if revision > 0 { revision } else { latest })
     }
 
     /// Returns the oldest revision that can be read; 0 if nothing was compacted.
-    pub fn oldest(&self) -> i64 {
+    pub(crate) fn oldest(&self) -> i64 {
         self.access().source.oldest()
     }
 
     /// Returns how many bytes to take from one [`visit`](Self::visit).
-    pub fn page_bytes(&self) -> usize {
+    pub(crate) fn page_bytes(&self) -> usize {
         self.access().source.page_bytes()
     }
 
     /// Returns at most `max` keys that split a range into parts of similar size.
-    pub fn splits(&self, range: &KeyRange, max: usize) -> Vec<Bytes> {
+    pub(crate) fn splits(&self, range: &KeyRange, max: usize) -> Vec<Bytes> {
         self.access().source.splits(range, max)
     }
 
     /// Returns the number of keys in a range.
-    pub async fn count(&self, range: &KeyRange) -> Result<i64> {
+    pub(crate) async fn count(&self, range: &KeyRange) -> Result<i64> {
         let mut count = 0;
         for part in self.readable(range) {
             self.budget.pause(CHECK_STEPS).await;
@@ -113,7 +113,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Visits the first keys of a range, until the visitor breaks or the slice ends. Returns where the rest begins.
-    pub async fn visit(
+    pub(crate) async fn visit(
         &self,
         range: &KeyRange,
         revision: i64,
@@ -147,7 +147,11 @@ impl<'a> Reader<'a> {
 
     /// Visits the latest keys of a range without their values, over many slices. Returns the key at which the visitor
     /// has stopped.
-    pub async fn scan(&self, range: &KeyRange, visit: &mut VersionVisitor<'_>) -> Result<Option<Bytes>> {
+    pub(crate) async fn scan(
+        &self,
+        range: &KeyRange,
+        visit: &mut VersionVisitor<'_>,
+    ) -> Result<Option<Bytes>> {
         let mut rest = range.clone();
         loop {
             let mut has_stopped = false;
@@ -164,7 +168,12 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns a version of a key, which is charged to `held`.
-    pub async fn version(&self, key: &Bytes, revision: i64, held: &mut Held<'_>) -> Result<Option<Kv>> {
+    pub(crate) async fn version(
+        &self,
+        key: &Bytes,
+        revision: i64,
+        held: &mut Held<'_>,
+    ) -> Result<Option<Kv>> {
         let mut found = None;
         let read: &mut VersionVisitor<'_> = &mut |version| {
             found = Some(version.read(held)?);
@@ -176,7 +185,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns some changes before `before`, newest first, and the position of the rest. They are charged to `held`.
-    pub async fn history(
+    pub(crate) async fn history(
         &self,
         range: &KeyRange,
         (min_revision, before): (Revision, RevisionKey),
@@ -239,7 +248,7 @@ impl<'a> Reader<'a> {
 
     /// Visits the keys of some changes before `before`, and possibly older ones than `min_revision`. Returns the number of
     /// changes that were read, and the position of the rest.
-    pub async fn history_keys(
+    pub(crate) async fn history_keys(
         &self,
         range: &KeyRange,
         (min_revision, before): (Revision, RevisionKey),

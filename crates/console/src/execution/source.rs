@@ -52,7 +52,6 @@ pub trait Source: Send + Sync {
     }
 
     /// Like [`history_keys`](Self::history_keys), with the key and size of each replaced version and each tombstone.
-    #[doc(hidden)]
     fn old_versions(
         &self,
         read: &HistoryRead<'_>,
@@ -128,7 +127,7 @@ impl Version<'_> {
     }
 
     /// Ends a visit before this version.
-    pub fn stop(self) -> ControlFlow<Bytes> {
+    pub(crate) fn stop(self) -> ControlFlow<Bytes> {
         ControlFlow::Break(Bytes::copy_from_slice(self.key()))
     }
 

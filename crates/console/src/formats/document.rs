@@ -28,7 +28,7 @@ pub(crate) enum Node<'a> {
 
 impl Node<'_> {
     /// Writes indented JSON.
-    pub fn write(&self, out: &mut BoundedText, level: usize) {
+    pub(crate) fn write(&self, out: &mut BoundedText, level: usize) {
         match self {
             Node::Literal(text) => out.push(text),
             Node::Text(text) => string(text, out),

@@ -53,7 +53,7 @@ pub(crate) fn tokens(json: &str) -> Tokens<'_> {
 
 impl Tokens<'_> {
     /// Returns the first character of the next token.
-    pub fn peek(&self) -> Option<char> {
+    pub(crate) fn peek(&self) -> Option<char> {
         self.0.chars().next()
     }
 }

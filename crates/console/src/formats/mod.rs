@@ -1,8 +1,8 @@
 //! Makes values readable: JSON, protobuf and text.
 
-pub mod decode;
-pub mod descriptors;
-pub mod document;
-pub mod json;
-pub mod protobuf;
-pub mod text;
+pub(crate) mod decode;
+pub(crate) mod descriptors;
+pub(crate) mod document;
+pub(crate) mod json;
+pub(crate) mod protobuf;
+pub(crate) mod text;

@@ -16,8 +16,8 @@ const NUMBER_MAX: u64 = (1 << 29) - 1;
 /// A field of a message.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) struct Field<'a> {
-    pub number: u32,
-    pub value: Value<'a>,
+    pub(crate) number: u32,
+    pub(crate) value: Value<'a>,
 }
 
 /// A value as far as the wire format determines it.
@@ -88,7 +88,7 @@ pub(crate) struct Decoder<'h> {
 }
 
 impl<'h> Decoder<'h> {
-    pub fn new(omits_defaults: bool, held: Held<'h>) -> Decoder<'h> {
+    pub(crate) fn new(omits_defaults: bool, held: Held<'h>) -> Decoder<'h> {
         Decoder {
             remaining: FIELDS_MAX,
             omits_defaults,
@@ -98,12 +98,12 @@ impl<'h> Decoder<'h> {
     }
 
     /// Returns the charge for the tree. Fails if the tree is incomplete for lack of memory.
-    pub fn finish(self) -> Result<Held<'h>> {
+    pub(crate) fn finish(self) -> Result<Held<'h>> {
         self.failure.map_or(Ok(self.held), Err)
     }
 
     /// Returns the fields of a message in order of numbers. Returns `None` if it is invalid, too deep or too large.
-    pub fn fields<'a>(&mut self, message: &'a [u8], depth: usize) -> Option<Vec<Field<'a>>> {
+    pub(crate) fn fields<'a>(&mut self, message: &'a [u8], depth: usize) -> Option<Vec<Field<'a>>> {
         if depth > DEPTH_MAX || self.failure.is_some() {
             return None;
         }
@@ -121,7 +121,7 @@ impl<'h> Decoder<'h> {
     }
 
     /// Decodes a message of an unknown type.
-    pub fn message<'a>(&mut self, message: &'a [u8], depth: usize) -> Option<Node<'a>> {
+    pub(crate) fn message<'a>(&mut self, message: &'a [u8], depth: usize) -> Option<Node<'a>> {
         let mut members = Members::new();
         for values in self.fields(message, depth)?.chunk_by(|a, b| a.number == b.number) {
             self.add_unknown(values, &mut members, depth);
@@ -130,7 +130,7 @@ impl<'h> Decoder<'h> {
     }
 
     /// Adds the values of one field, with its number as name. Repeated fields become lists.
-    pub fn add_unknown<'a>(&mut self, values: &[Field<'a>], members: &mut Members<'a>, depth: usize) {
+    pub(crate) fn add_unknown<'a>(&mut self, values: &[Field<'a>], members: &mut Members<'a>, depth: usize) {
         let node = match values {
             [one] if self.omits_defaults && one.value.is_default() => return,
             [one] => self.value(one.value, depth),
@@ -157,7 +157,7 @@ impl<'h> Decoder<'h> {
 
 impl<'a> Value<'a> {
     /// Returns the text in a field of a text type.
-    pub fn as_text(self) -> Option<&'a str> {
+    pub(crate) fn as_text(self) -> Option<&'a str> {
         match self {
             Value::Bytes(bytes) => std::str::from_utf8(bytes).ok(),
             _ => None,
@@ -165,7 +165,7 @@ impl<'a> Value<'a> {
     }
 
     /// Returns the last value of a field, if this is a message that has it.
-    pub fn field(self, number: u32) -> Option<Value<'a>> {
+    pub(crate) fn field(self, number: u32) -> Option<Value<'a>> {
         let Value::Bytes(bytes) = self else { return None };
         let mut found = None;
         visit_fields(bytes, |field| {
@@ -174,7 +174,7 @@ impl<'a> Value<'a> {
         found
     }
 
-    pub fn is_default(self) -> bool {
+    pub(crate) fn is_default(self) -> bool {
         matches!(self, Value::Varint(0) | Value::Bytes([]))
     }
 }

@@ -8,7 +8,7 @@ pub(crate) struct BoundedText {
 }
 
 impl BoundedText {
-    pub fn new(len_max: usize) -> BoundedText {
+    pub(crate) fn new(len_max: usize) -> BoundedText {
         BoundedText {
             text: String::new(),
             len_max,
@@ -17,7 +17,7 @@ impl BoundedText {
     }
 
     /// Appends as much as fits.
-    pub fn push(&mut self, text: &str) {
+    pub(crate) fn push(&mut self, text: &str) {
         if self.is_truncated {
             return;
         }
@@ -36,7 +36,7 @@ impl BoundedText {
     }
 
     /// Starts a new line, indented by two spaces per level.
-    pub fn new_line(&mut self, level: usize) {
+    pub(crate) fn new_line(&mut self, level: usize) {
         const SPACES: &str = "                                                                ";
         self.push("\n");
         let mut spaces = 2 * level;
@@ -48,12 +48,12 @@ impl BoundedText {
     }
 
     /// Returns whether something did not fit. The rest of the output can be skipped then.
-    pub fn is_truncated(&self) -> bool {
+    pub(crate) fn is_truncated(&self) -> bool {
         self.is_truncated
     }
 
     /// Returns the text, and whether it was truncated.
-    pub fn finish(self) -> (String, bool) {
+    pub(crate) fn finish(self) -> (String, bool) {
         (self.text, self.is_truncated)
     }
 }

@@ -16,14 +16,14 @@ const PREFIX: &[u8] = b"k8s\0";
 
 /// The decoded envelope.
 pub(crate) struct Object<'a> {
-    pub api_version: &'a str,
-    pub kind: &'a str,
+    pub(crate) api_version: &'a str,
+    pub(crate) kind: &'a str,
     message: &'a [u8],
 }
 
 impl<'a> Object<'a> {
     /// Decodes the envelope. Returns `None` for any other value.
-    pub fn parse(value: &'a [u8]) -> Option<Object<'a>> {
+    pub(crate) fn parse(value: &'a [u8]) -> Option<Object<'a>> {
         let envelope = Value::Bytes(value.strip_prefix(PREFIX)?);
         let kind = envelope.field(1)?;
         let text = |number| kind.field(number).and_then(Value::as_text).unwrap_or_default();
@@ -38,7 +38,7 @@ impl<'a> Object<'a> {
     }
 
     /// Writes the object as JSON. Returns `false` if its message cannot be decoded.
-    pub fn write(
+    pub(crate) fn write(
         &self,
         descriptors: Option<&Descriptors>,
         out: &mut BoundedText,
@@ -57,7 +57,7 @@ impl<'a> Object<'a> {
     }
 
     /// Decodes the object with the built-in names. Returns the tree with its charge.
-    pub fn document<'h>(&self, budget: &'h Budget) -> Result<(Option<Node<'a>>, Held<'h>)> {
+    pub(crate) fn document<'h>(&self, budget: &'h Budget) -> Result<(Option<Node<'a>>, Held<'h>)> {
         let mut members = vec![
             ("apiVersion".into(), Node::Text(self.api_version.into())),
             ("kind".into(), Node::Text(self.kind.into())),

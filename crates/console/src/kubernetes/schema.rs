@@ -32,12 +32,12 @@ pub(super) enum Shape {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KnownField {
-    pub number: u32,
+    pub(crate) number: u32,
     /// Name in JSON, [`INLINE`] or [`WHOLE`].
-    pub name: &'static str,
-    pub shape: Shape,
-    pub kind: Type,
-    pub keeps_empty: bool,
+    pub(crate) name: &'static str,
+    pub(crate) shape: Shape,
+    pub(crate) kind: Type,
+    pub(crate) keeps_empty: bool,
 }
 
 /// Name of a message whose fields belong to its parent.
@@ -109,12 +109,12 @@ impl Schema {
     }
 
     /// Returns the fields of a message.
-    pub fn fields(&self, index: usize) -> &[KnownField] {
+    pub(crate) fn fields(&self, index: usize) -> &[KnownField] {
         &self.messages[index]
     }
 
     /// Returns the fields of a kind. An unknown one has at least the metadata that all kinds have.
-    pub fn kind(&self, api_version: &str, kind: &str) -> &[KnownField] {
+    pub(crate) fn kind(&self, api_version: &str, kind: &str) -> &[KnownField] {
         let (group, version) = api_version.split_once('/').unwrap_or(("core", api_version));
         let package = match group.split_once('.') {
             Some(("internal", "apiserver.k8s.io")) => "apiserverinternal",

@@ -18,11 +18,11 @@ pub(crate) struct Automaton {
 
 impl Automaton {
     /// Returns the most memory that the automaton of a pattern uses.
-    pub fn bytes_max(nfa: &NFA) -> usize {
+    pub(crate) fn bytes_max(nfa: &NFA) -> usize {
         2 * CACHE_BYTES + 128 * nfa.states().len()
     }
 
-    pub fn new(nfa: &NFA) -> Automaton {
+    pub(crate) fn new(nfa: &NFA) -> Automaton {
         let config = DFA::config()
             .cache_capacity(CACHE_BYTES)
             .unicode_word_boundary(true);
@@ -37,7 +37,7 @@ impl Automaton {
     }
 
     /// Returns the same match as the library.
-    pub async fn find(&mut self, text: &[u8], budget: &Budget) -> Option<Range<usize>> {
+    pub(crate) async fn find(&mut self, text: &[u8], budget: &Budget) -> Option<Range<usize>> {
         match self.is_match(text, budget).await {
             Some(false) => None,
             _ => self.simulate(text, budget).await,

@@ -8,7 +8,7 @@ use std::fmt::Write;
 /// A position in a document. Unlike a recursion, it can be kept between two slices.
 pub(crate) struct Leaves<'a> {
     /// Path of the last leaf.
-    pub path: String,
+    pub(crate) path: String,
     /// Where its name begins in the path; `None` in a list.
     name_at: Option<usize>,
     root: Option<&'a Node<'a>>,
@@ -28,13 +28,13 @@ enum Open<'a> {
 /// A value without parts.
 pub(crate) struct Leaf<'a> {
     /// Contents, without the escapes of JSON.
-    pub value: Cow<'a, [u8]>,
+    pub(crate) value: Cow<'a, [u8]>,
     /// Whether JSON has it in quotes.
-    pub is_string: bool,
+    pub(crate) is_string: bool,
 }
 
 impl<'a> Leaves<'a> {
-    pub fn new(document: &'a Node<'a>) -> Leaves<'a> {
+    pub(crate) fn new(document: &'a Node<'a>) -> Leaves<'a> {
         Leaves {
             path: String::new(),
             name_at: None,
@@ -46,17 +46,17 @@ impl<'a> Leaves<'a> {
     }
 
     /// Returns the most memory that a walk over the document in an encoded value uses.
-    pub fn bytes_max(value: &[u8]) -> usize {
+    pub(crate) fn bytes_max(value: &[u8]) -> usize {
         4 * value.len() + 64 * memchr::memchr2_iter(b'[', b'{', value).count()
     }
 
     /// Returns the name of the last leaf; `None` in a list.
-    pub fn name(&self) -> Option<&str> {
+    pub(crate) fn name(&self) -> Option<&str> {
         self.path.get(self.name_at?..)
     }
 
     /// Returns the next leaf.
-    pub fn next(&mut self) -> Option<Leaf<'a>> {
+    pub(crate) fn next(&mut self) -> Option<Leaf<'a>> {
         let leaf = |value: &'a [u8], is_string| {
             let value = value.into();
             Some(Leaf { value, is_string })

@@ -37,7 +37,7 @@ struct Pattern {
 /// A matcher that keeps to the budget of a query.
 pub(crate) struct Finder<'a> {
     pattern: Option<&'a Pattern>,
-    pub budget: &'a Budget,
+    pub(crate) budget: &'a Budget,
     /// Created for the first long text.
     automaton: Option<Automaton>,
     held: Held<'a>,
@@ -108,16 +108,6 @@ impl Matcher {
         })
     }
 
-    /// Returns whether the query is empty, so that everything matches.
-    pub fn matches_everything(&self) -> bool {
-        self.pattern.is_none()
-    }
-
-    /// Returns the first occurrence in a key, with its surroundings.
-    pub fn in_key(&self, key: &[u8]) -> Option<Excerpt> {
-        self.find(key).map(|found| excerpt::excerpt(key, found))
-    }
-
     /// Returns the first occurrence in a value, with its surroundings or its field.
     pub fn in_value(&self, value: &[u8]) -> Option<Excerpt> {
         let budget = Budget::unlimited();
@@ -133,7 +123,7 @@ impl Matcher {
 
 impl<'a> Finder<'a> {
     /// Charges the pattern, and the caches that the library fills while it searches.
-    pub fn new(matcher: &'a Matcher, budget: &'a Budget) -> error::Result<Finder<'a>> {
+    pub(crate) fn new(matcher: &'a Matcher, budget: &'a Budget) -> error::Result<Finder<'a>> {
         let pattern = matcher.pattern.as_ref();
         let bytes = pattern.map_or(0, |pattern| {
             // The DFAs of a text have about as many states as its NFA.
@@ -152,17 +142,17 @@ impl<'a> Finder<'a> {
     }
 
     /// Returns whether the query is empty, so that everything matches.
-    pub fn matches_everything(&self) -> bool {
+    pub(crate) fn matches_everything(&self) -> bool {
         self.pattern.is_none()
     }
 
     /// Returns whether the query contains a double quote, as a line of JSON does.
-    pub fn has_quote(&self) -> bool {
+    pub(crate) fn has_quote(&self) -> bool {
         self.pattern.is_some_and(|pattern| pattern.has_quote)
     }
 
     /// Returns the first occurrence. An empty query occurs nowhere.
-    pub async fn find(&mut self, text: &[u8]) -> error::Result<Option<Range<usize>>> {
+    pub(crate) async fn find(&mut self, text: &[u8]) -> error::Result<Option<Range<usize>>> {
         let Some(Pattern { regex, nfa, .. }) = self.pattern else {
             return Ok(None);
         };

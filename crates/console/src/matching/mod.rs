@@ -1,6 +1,6 @@
 //! Finds a text or a pattern in a value, and shows where it is.
 
-pub mod automaton;
-pub mod excerpt;
-pub mod leaves;
-pub mod matcher;
+pub(crate) mod automaton;
+pub(crate) mod excerpt;
+pub(crate) mod leaves;
+pub(crate) mod matcher;

@@ -28,11 +28,11 @@ const PAGE_KEYS: usize = 2000;
 /// A comparison of two revisions.
 pub struct Diff {
     /// Older or newer revision, to which `prev_kv` belongs.
-    pub from: i64,
+    pub(crate) from: i64,
     /// Revision to which `kv` belongs.
-    pub to: i64,
+    pub(crate) to: i64,
     /// Form of the differences.
-    pub form: ChangeForm,
+    pub(crate) form: ChangeForm,
     /// All keys that changed between the revisions, once determined. `None` if there are too many.
     changed: Option<Option<Vec<Bytes>>>,
 }

@@ -21,11 +21,11 @@ const PAGE_READS: usize = 80;
 #[derive(Clone, Default)]
 pub struct ChangeForm {
     /// Omit all values.
-    pub keys_only: bool,
+    pub(crate) keys_only: bool,
     /// Decode the values for display.
-    pub decode: bool,
+    pub(crate) decode: bool,
     /// Types of Kubernetes objects.
-    pub descriptors: Option<Descriptors>,
+    pub(crate) descriptors: Option<Descriptors>,
 }
 
 /// A query for changes, newest first.

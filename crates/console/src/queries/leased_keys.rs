@@ -40,7 +40,6 @@ struct Page {
 
 impl Query<LeasedKeysResponse> {
     /// Prepares the query for leased keys. The host adds what it knows about their leases.
-    #[doc(hidden)]
     pub fn leased_keys(
         request: LeasedKeysRequest,
         leases: Box<dyn Leases>,

@@ -1,11 +1,11 @@
 //! The queries of the service, one file each.
 
-pub mod diff;
-pub mod history;
+pub(crate) mod diff;
+pub(crate) mod history;
 mod leased_keys;
-pub mod locks;
-pub mod search;
-pub mod size;
-pub mod tree;
+pub(crate) mod locks;
+pub(crate) mod search;
+pub(crate) mod size;
+pub(crate) mod tree;
 mod usage;
-pub mod value;
+pub(crate) mod value;

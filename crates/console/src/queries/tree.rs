@@ -11,7 +11,7 @@ use crate::ranges::{self, with_prefix};
 use bytes::Bytes;
 use model::KeyRange;
 use model::pb::quorate::console::v1::{TreeNode, TreeRequest, TreeResponse};
-use mvcc::{Read, View};
+use mvcc::View;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
@@ -218,10 +218,4 @@ async fn measure(reader: &Reader<'_>, nodes: &mut [TreeNode]) -> Result<()> {
         (node.bytes, node.estimated) = (bytes, false);
     }
     Ok(())
-}
-
-/// Returns the number of keys in disjoint ranges.
-pub fn count(view: &View, keys: &[KeyRange]) -> mvcc::Result<i64> {
-    keys.iter()
-        .try_fold(0, |sum, range| Ok(sum + view.count(range, 0)? as i64))
 }

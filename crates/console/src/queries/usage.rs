@@ -37,7 +37,6 @@ struct Ranking<'a> {
 
 impl Query<SizesResponse> {
     /// Prepares the query for the largest children of a prefix.
-    #[doc(hidden)]
     pub fn sizes(request: SizesRequest, host: Box<dyn Host>) -> Result<Self> {
         let tree = Tree::requested(request.prefix, request.separator, true);
         let range = with_prefix(&tree.prefix);

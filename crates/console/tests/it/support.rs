@@ -6,13 +6,13 @@ use mvcc::{Options, Store, View, Writer};
 use std::sync::Arc;
 use storage::memory::MemoryBackend;
 
-pub struct Fixture {
+pub(crate) struct Fixture {
     store: Store,
     writer: Writer,
 }
 
 impl Fixture {
-    pub fn new() -> Fixture {
+    pub(crate) fn new() -> Fixture {
         let options = Options {
             chunk_keys: Some(8),
             large_value_bytes: Some(100),
@@ -24,7 +24,7 @@ impl Fixture {
     }
 
     /// Puts keys in one transaction. Returns its revision.
-    pub fn put<'a>(&mut self, pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> i64 {
+    pub(crate) fn put<'a>(&mut self, pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> i64 {
         let mut tx = self.writer.begin();
         for (key, value) in pairs {
             tx.put(bytes(key), bytes(value), 0).unwrap();
@@ -35,14 +35,14 @@ impl Fixture {
     }
 
     /// Puts any bytes; `lease` is 0 for none.
-    pub fn put_leased(&mut self, key: &str, value: &[u8], lease: i64) {
+    pub(crate) fn put_leased(&mut self, key: &str, value: &[u8], lease: i64) {
         let mut tx = self.writer.begin();
         tx.put(bytes(key), Bytes::copy_from_slice(value), lease).unwrap();
         tx.finish();
         self.writer.commit().unwrap();
     }
 
-    pub fn delete(&mut self, key: &str) -> i64 {
+    pub(crate) fn delete(&mut self, key: &str) -> i64 {
         let mut tx = self.writer.begin();
         tx.delete_range(&KeyRange::Single(bytes(key))).unwrap();
         let revision = tx.finish();
@@ -50,24 +50,24 @@ impl Fixture {
         revision.0
     }
 
-    pub fn compact(&mut self, revision: i64) {
+    pub(crate) fn compact(&mut self, revision: i64) {
         self.writer.compact(Revision(revision)).unwrap();
         self.writer.commit().unwrap();
     }
 
-    pub fn view(&self) -> Arc<View> {
+    pub(crate) fn view(&self) -> Arc<View> {
         self.store.view()
     }
 }
 
-pub fn bytes(text: &str) -> Bytes {
+pub(crate) fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-pub fn text(bytes: &[u8]) -> String {
+pub(crate) fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-pub fn range(start: &str, end: &str) -> KeyRange {
+pub(crate) fn range(start: &str, end: &str) -> KeyRange {
     KeyRange::new(bytes(start), bytes(end))
 }

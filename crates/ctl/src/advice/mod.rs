@@ -13,19 +13,19 @@ use std::time::Duration;
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A member that lags refuses requests with the same error as one without a leader. Neither tells how the others are.
-pub const NO_LEADER: &str = "The member has no leader, or lags far behind it: 'quoratectl top' shows all members. If the \
+pub(crate) const NO_LEADER: &str = "The member has no leader, or lags far behind it: 'quoratectl top' shows all members. If the \
                          others work, check this member's disk and network. If a majority is down, start the missing \
                          members. See docs/recover/outage.md#no-quorum";
 const NO_RESPONSE: &str = "No endpoint responds in time. A member that accepts connections without responding is frozen, \
      overloaded, or waits for its first quorum since its start. See docs/recover/outage.md#no-member-responds";
 const NO_LOGIN: &str = "Login timed out. Check that most members are running. If they are only slow, raise --dial-timeout. \
      See docs/recover/outage.md#no-member-responds";
-pub const EXPECTS_TLS: &str = "The server expects TLS, or this is its peer port: use https:// with --cacert, and a client URL in --endpoints.";
+pub(crate) const EXPECTS_TLS: &str = "The server expects TLS, or this is its peer port: use https:// with --cacert, and a client URL in --endpoints.";
 const PEER_PORT: &str =
     "This looks like the peer port (2380 by default): set --endpoints to a client URL (2379 by default).";
 
 /// Returns the advice for an error whose cause is certain.
-pub fn known(error: &Error) -> Option<&'static str> {
+pub(crate) fn known(error: &Error) -> Option<&'static str> {
     use ConnectionFailure::{
         CertificateRejected, CertificateRequired, RequestRefused, ServerExpectsTls, ServerLacksTls,
         UnknownHost, UntrustedServer,
@@ -57,7 +57,7 @@ pub fn known(error: &Error) -> Option<&'static str> {
 }
 
 /// Returns what to do about endpoints that cannot be reached. `are_given` is false for the default endpoint.
-pub fn of_unreachable(error: &Error, are_given: bool) -> &'static str {
+pub(crate) fn of_unreachable(error: &Error, are_given: bool) -> &'static str {
     known(error).unwrap_or(match are_given {
         true => "Check that the server is running and that --endpoints has its address.",
         false => {
@@ -68,7 +68,7 @@ pub fn of_unreachable(error: &Error, are_given: bool) -> &'static str {
 }
 
 /// Adds the cause and the remedy to the error of a command, if they are known.
-pub async fn explain(context: &Context, failure: Failure) -> Failure {
+pub(crate) async fn explain(context: &Context, failure: Failure) -> Failure {
     // An error of several lines has its advice already.
     let Some(error) = failure
         .request_error()
@@ -98,7 +98,7 @@ fn missing_permission(context: &Context) -> String {
 }
 
 /// Returns the advice for an error.
-pub async fn find(context: &Context, error: &Error) -> Option<&'static str> {
+pub(crate) async fn find(context: &Context, error: &Error) -> Option<&'static str> {
     match known(error) {
         None if has_unclear_cause(error) => {
             let (lacks_tls, advice) = tokio::join!(lacks_tls(context), probe(context, is_timeout(error)));
@@ -126,17 +126,17 @@ fn without_transport_errors(error: &Error) -> Error {
 }
 
 /// Returns an error as etcdctl prints it, but with a failed connection in plain words.
-pub fn short(error: &Error) -> String {
+pub(crate) fn short(error: &Error) -> String {
     without_transport_errors(error).to_string()
 }
 
 /// Like [`short`], without the code of gRPC, which does not help users.
-pub fn without_code(error: &Error) -> String {
+pub(crate) fn without_code(error: &Error) -> String {
     sentences::status_message(&short(error)).to_owned()
 }
 
 /// Returns an error for a screen or a page: without codes, and without Go's words for a timeout.
-pub fn plain(error: &Error) -> String {
+pub(crate) fn plain(error: &Error) -> String {
     match error {
         Error::Timeout => "no response in time".to_owned(),
         error => without_code(error),
@@ -158,7 +158,7 @@ fn has_unclear_cause(error: &Error) -> bool {
 }
 
 /// Returns what is known about the write of a failed command, unless the error is a rejection, which tells that.
-pub fn outcome(context: &Context, failure: &Failure) -> Option<&'static str> {
+pub(crate) fn outcome(context: &Context, failure: &Failure) -> Option<&'static str> {
     let is_outage = |error| has_unclear_cause(error) || matches!(error, &Error::Unreachable(_));
     let is_outage = failure.request_error().is_some_and(is_outage);
     match context.last_client().and_then(|client| client.last_write()) {
@@ -171,7 +171,7 @@ pub fn outcome(context: &Context, failure: &Failure) -> Option<&'static str> {
 }
 
 /// Returns whether an endpoint that is used without TLS requires it.
-pub async fn lacks_tls(context: &Context) -> bool {
+pub(crate) async fn lacks_tls(context: &Context) -> bool {
     let has_tls = context.options().tls.is_some();
     let plain = context
         .endpoints
@@ -186,7 +186,7 @@ pub async fn lacks_tls(context: &Context) -> bool {
 }
 
 /// Returns the advice for TLS settings with which no endpoint can be used. Unlike an outage, this does not end by itself.
-pub async fn of_tls(context: &Context, client: &Client, timeout: Duration) -> Option<&'static str> {
+pub(crate) async fn of_tls(context: &Context, client: &Client, timeout: Duration) -> Option<&'static str> {
     use ConnectionFailure::{CertificateRejected, CertificateRequired, ServerLacksTls, UntrustedServer};
     if lacks_tls(context).await {
         return Some(EXPECTS_TLS);
@@ -226,7 +226,7 @@ async fn probe(context: &Context, has_timed_out: bool) -> Option<&'static str> {
 }
 
 /// Returns the advice for the error of a method that every client port serves.
-pub fn of_endpoint(error: &Error) -> Option<&'static str> {
+pub(crate) fn of_endpoint(error: &Error) -> Option<&'static str> {
     match error.is_unimplemented() {
         true => Some(PEER_PORT),
         false => known(error),
@@ -234,7 +234,7 @@ pub fn of_endpoint(error: &Error) -> Option<&'static str> {
 }
 
 /// Returns the reason of a failure in a message that names the endpoint already.
-pub fn reason(error: &Error) -> String {
+pub(crate) fn reason(error: &Error) -> String {
     match error {
         Error::Unreachable(endpoints) if endpoints.len() == 1 => endpoints[0].reason.clone(),
         error => short(error),

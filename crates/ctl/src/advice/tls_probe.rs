@@ -13,7 +13,7 @@ const TLS_REQUEST: &[u8] = b"\x16\x03\x01\0\x04\x01\0\0\0";
 const TLS_ALERT: u8 = 0x15;
 
 /// Asks in both ways, because a port can serve both.
-pub async fn requires_tls(address: &str) -> bool {
+pub(crate) async fn requires_tls(address: &str) -> bool {
     let probe = async {
         matches!(first_byte(address, PLAIN_REQUEST).await, None | Some(TLS_ALERT))
             && first_byte(address, TLS_REQUEST).await == Some(TLS_ALERT)

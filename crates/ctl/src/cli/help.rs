@@ -6,7 +6,7 @@ use crate::manual::{self, Page};
 use clap::CommandFactory;
 
 /// Global flags that the overview shows.
-pub const COMMON: &[&str] = &["endpoints", "write-out", "user", "cacert", "cert", "key"];
+pub(crate) const COMMON: &[&str] = &["endpoints", "write-out", "user", "cacert", "cert", "key"];
 
 const OVERVIEW: Page = Page {
     path: "",
@@ -24,7 +24,7 @@ const OVERVIEW: Page = Page {
 };
 
 /// Returns the documentation pages of all commands.
-pub fn pages() -> Vec<Page> {
+pub(crate) fn pages() -> Vec<Page> {
     [vec![OVERVIEW], table::PAGES.concat()].concat()
 }
 

@@ -1,9 +1,9 @@
 //! The grammar of the command line, and environment variables for global flags.
 
 mod action;
-pub mod dispatch;
-pub mod help;
-pub mod offline;
+pub(crate) mod dispatch;
+pub(crate) mod help;
+pub(crate) mod offline;
 mod table;
 
 use crate::command::coordination::lock;
@@ -23,10 +23,10 @@ use table::{Command, GROUPS};
 /// A parsed command line.
 #[derive(Debug)]
 pub(crate) struct Invocation {
-    pub global: Global,
-    pub command: Command,
+    pub(crate) global: Global,
+    pub(crate) command: Command,
     /// Names of the program and the command, such as `quoratectl lease grant`.
-    pub name: String,
+    pub(crate) name: String,
 }
 
 /// Command-line client for Quorate and etcd
@@ -36,7 +36,7 @@ pub(crate) struct Invocation {
     args_override_self = true,
     disable_version_flag = true
 )]
-pub struct Cli {
+pub(crate) struct Cli {
     #[command(flatten)]
     global: Global,
     #[command(subcommand)]
@@ -94,7 +94,7 @@ fn matches(args: &[OsString]) -> Result<ArgMatches> {
 }
 
 /// Returns the grammar.
-pub fn grammar() -> clap::Command {
+pub(crate) fn grammar() -> clap::Command {
     let name = ctl_name();
     grammar::adapt(Cli::command()).name(name.clone()).bin_name(name)
 }

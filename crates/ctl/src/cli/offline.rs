@@ -17,7 +17,7 @@ const WITH_VALUE: [&str; 6] = [
 ];
 
 /// Returns the arguments for `quorateutl`, if it has the command. Flags of the connection are dropped, as etcdctl ignores them.
-pub fn arguments(args: &[OsString]) -> Option<Vec<OsString>> {
+pub(crate) fn arguments(args: &[OsString]) -> Option<Vec<OsString>> {
     if !args.iter().any(|arg| arg == "snapshot" || arg == "defrag") {
         return None;
     }
@@ -61,7 +61,7 @@ pub fn arguments(args: &[OsString]) -> Option<Vec<OsString>> {
 }
 
 /// Replaces this process by the tool beside it, or else by the one on the path. Returns only if that fails.
-pub fn run(args: &[OsString]) -> Failure {
+pub(crate) fn run(args: &[OsString]) -> Failure {
     let own = std::env::current_exe().unwrap_or_default();
     // Installers copy the programs to etcd's names. etcd's own etcdutl would do for a snapshot too.
     let beside = ["quorateutl", "etcdutl"].map(|name| own.with_file_name(name));

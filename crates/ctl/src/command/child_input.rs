@@ -10,12 +10,12 @@ use std::time::Duration;
 use tokio::io::Interest;
 use tokio::net::unix::pipe::Receiver;
 
-pub fn stdio(passes: bool) -> Stdio {
+pub(crate) fn stdio(passes: bool) -> Stdio {
     if passes { Stdio::inherit() } else { Stdio::null() }
 }
 
 /// Warns if a file or a pipe may have been meant for the command.
-pub async fn warn_of_loss() {
+pub(crate) async fn warn_of_loss() {
     let Ok(input) = rustix::fs::fstat(std::io::stdin()) else {
         return;
     };

@@ -31,8 +31,8 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
-    pub args: Vec<String>,
+pub(crate) struct Flags {
+    pub(crate) args: Vec<String>,
 }
 
 pub(crate) fn run(flags: Flags, grammar: clap::Command) -> Result<Summary> {

@@ -7,7 +7,7 @@ use prost::Message;
 use rpc_client::Client;
 
 /// Returns the failure of a request to the service.
-pub fn failure(error: rpc_client::Error) -> Failure {
+pub(crate) fn failure(error: rpc_client::Error) -> Failure {
     let message = match error.is_unimplemented() {
         true => "the server does not have this service. It needs Quorate with --enable-console, and no proxy with a \
                  namespace in between. etcd does not have it, nor does a build without the feature `console`. \
@@ -18,7 +18,7 @@ pub fn failure(error: rpc_client::Error) -> Failure {
 }
 
 /// Connects for a query that can take long. It has a timeout only if one was given.
-pub async fn client(context: &Context) -> Result<Client> {
+pub(crate) async fn client(context: &Context) -> Result<Client> {
     match context.timeout_given {
         true => context.client().await,
         false => context.client_within(context.timeout).await,
@@ -26,7 +26,7 @@ pub async fn client(context: &Context) -> Result<Client> {
 }
 
 /// Prints a response as JSON, or else what `text` returns.
-pub fn print(
+pub(crate) fn print(
     context: &Context,
     name: &str,
     response: &impl Message,
@@ -39,7 +39,7 @@ pub fn print(
 }
 
 /// Tells on standard error that the response is incomplete.
-pub fn note(restricted: bool, more: bool) {
+pub(crate) fn note(restricted: bool, more: bool) {
     if restricted {
         print_error!("Some keys are not shown, because you may not read them.");
     }

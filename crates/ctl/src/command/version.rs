@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::json;
 
 /// Version of etcd with the same command line.
-pub const ETCD_VERSION: &str = "3.7.1";
+pub(crate) const ETCD_VERSION: &str = "3.7.1";
 
 /// Documentation of the command.
 pub(crate) const PAGES: &[Page] = &[Page {

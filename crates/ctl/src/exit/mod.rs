@@ -23,7 +23,7 @@ pub(crate) enum Cause {
 }
 
 /// Result of a command.
-pub type Result<T = (), E = Failure> = std::result::Result<T, E>;
+pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
 macro_rules! constructors {
     ($($name:ident)*) => {$(

@@ -19,7 +19,7 @@ pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
 impl Failure {
     /// Returns a failure with any other exit code, such as that of a command that was run.
-    pub fn with_code(code: u8, message: impl Display) -> Failure {
+    pub(crate) fn with_code(code: u8, message: impl Display) -> Failure {
         Failure {
             code,
             message: Some(message.to_string()),
@@ -38,17 +38,17 @@ impl Failure {
     }
 
     /// Returns a failure for invalid standard input.
-    pub fn input(message: impl Display) -> Failure {
+    pub(crate) fn input(message: impl Display) -> Failure {
         Failure::with_code(3, message)
     }
 
     /// Returns a failure for a valid flag with an unsupported value.
-    pub fn feature(message: impl Display) -> Failure {
+    pub(crate) fn feature(message: impl Display) -> Failure {
         Failure::with_code(4, message)
     }
 
     /// Returns a failure for an interrupted command.
-    pub fn interrupted(message: impl Display) -> Failure {
+    pub(crate) fn interrupted(message: impl Display) -> Failure {
         Failure::with_code(5, message)
     }
 
@@ -66,12 +66,12 @@ impl Failure {
     }
 
     /// Returns a failure for invalid global flags.
-    pub fn settings(message: impl Display) -> Failure {
+    pub(crate) fn settings(message: impl Display) -> Failure {
         Failure::with_code(128, message)
     }
 
     /// Returns a failure without a message, for a command that has printed everything already.
-    pub fn silent(code: u8) -> Failure {
+    pub(crate) fn silent(code: u8) -> Failure {
         Failure {
             code,
             message: None,
@@ -91,7 +91,7 @@ impl Failure {
     }
 
     /// Replaces the general exit code with that of a bad connection.
-    pub fn into_connection(self) -> Failure {
+    pub(crate) fn into_connection(self) -> Failure {
         let code = if self.code == 1 { 2 } else { self.code };
         Failure { code, ..self }
     }

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use std::fmt::Display;
 
 /// An object under construction.
-pub struct Object(String);
+pub(crate) struct Object(String);
 
 impl Default for Object {
     fn default() -> Object {
@@ -16,12 +16,12 @@ impl Default for Object {
 
 impl Object {
     /// Returns an object without fields.
-    pub fn new() -> Object {
+    pub(crate) fn new() -> Object {
         Object(String::from('{'))
     }
 
     /// Adds a field whose value is already JSON.
-    pub fn field(mut self, name: &str, json: impl Display) -> Object {
+    pub(crate) fn field(mut self, name: &str, json: impl Display) -> Object {
         if self.0.len() > 1 {
             self.0.push(',');
         }
@@ -32,7 +32,7 @@ impl Object {
     }
 
     /// Adds a number or boolean, unless it is zero or false.
-    pub fn nonzero<T: Display + Default + PartialEq>(self, name: &str, value: T) -> Object {
+    pub(crate) fn nonzero<T: Display + Default + PartialEq>(self, name: &str, value: T) -> Object {
         match value == T::default() {
             true => self,
             false => self.field(name, value),
@@ -40,7 +40,7 @@ impl Object {
     }
 
     /// Adds a string, unless it is empty.
-    pub fn string(self, name: &str, value: &str) -> Object {
+    pub(crate) fn string(self, name: &str, value: &str) -> Object {
         match value.is_empty() {
             true => self,
             false => self.field(name, json_string(value)),
@@ -48,7 +48,7 @@ impl Object {
     }
 
     /// Adds bytes in base64, unless there are none.
-    pub fn bytes(self, name: &str, value: &[u8]) -> Object {
+    pub(crate) fn bytes(self, name: &str, value: &[u8]) -> Object {
         match value.is_empty() {
             true => self,
             false => self.field(name, json_bytes(value)),
@@ -56,7 +56,7 @@ impl Object {
     }
 
     /// Adds a list of JSON values, unless it is empty.
-    pub fn list(self, name: &str, values: impl IntoIterator<Item = String>) -> Object {
+    pub(crate) fn list(self, name: &str, values: impl IntoIterator<Item = String>) -> Object {
         let array = Array::from(values);
         match array.is_empty() {
             true => self,
@@ -65,7 +65,7 @@ impl Object {
     }
 
     /// Adds an encoded value if there is one.
-    pub fn optional(self, name: &str, value: Option<impl Display>) -> Object {
+    pub(crate) fn optional(self, name: &str, value: Option<impl Display>) -> Object {
         match value {
             None => self,
             Some(json) => self.field(name, json),
@@ -73,33 +73,33 @@ impl Object {
     }
 
     /// Returns the JSON text.
-    pub fn finish(mut self) -> String {
+    pub(crate) fn finish(mut self) -> String {
         self.0.push('}');
         self.0
     }
 }
 
 /// A list of JSON values.
-pub struct Array(Vec<String>);
+pub(crate) struct Array(Vec<String>);
 
 impl Array {
     /// Creates a list of values that are already JSON.
-    pub fn from(values: impl IntoIterator<Item = String>) -> Array {
+    pub(crate) fn from(values: impl IntoIterator<Item = String>) -> Array {
         Array(values.into_iter().collect())
     }
 
     /// Returns whether the list is empty.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Returns the JSON text, `[]` for an empty list.
-    pub fn finish(self) -> String {
+    pub(crate) fn finish(self) -> String {
         format!("[{}]", self.0.join(","))
     }
 
     /// Returns the JSON text, `null` for an empty list, as Go writes a nil slice.
-    pub fn finish_or_null(self) -> String {
+    pub(crate) fn finish_or_null(self) -> String {
         match self.is_empty() {
             true => "null".to_owned(),
             false => self.finish(),
@@ -108,7 +108,7 @@ impl Array {
 }
 
 /// Returns bytes as a JSON string in base64.
-pub fn json_bytes(bytes: &[u8]) -> String {
+pub(crate) fn json_bytes(bytes: &[u8]) -> String {
     format!("\"{}\"", STANDARD.encode(bytes))
 }
 

@@ -8,9 +8,11 @@ mod size;
 mod table;
 
 pub use duration::parse_duration;
-pub use json::{Array, Object, json_bytes, json_string};
+pub use json::json_string;
+pub(crate) use json::{Array, Object, json_bytes};
 pub(crate) use number::{parse_bool, parse_integer};
-pub use quote::{quote, scan_quoted, unquote};
+pub(crate) use quote::scan_quoted;
+pub use quote::{quote, unquote};
 pub use size::bytes;
 pub use support::go_duration::format as format_duration;
 pub use table::table;

@@ -37,7 +37,7 @@ fn is_printable(c: char) -> bool {
 }
 
 /// Parses a quoted string at the start of `text`. Returns its value and the rest of `text`.
-pub fn scan_quoted(text: &str) -> Option<(Vec<u8>, &str)> {
+pub(crate) fn scan_quoted(text: &str) -> Option<(Vec<u8>, &str)> {
     if let Some(rest) = text.strip_prefix('`') {
         let end = rest.find('`')?;
         return Some((rest[..end].replace('\r', "").into_bytes(), &rest[end + 1..]));

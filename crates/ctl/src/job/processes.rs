@@ -7,8 +7,8 @@ use std::fs;
 use std::process::Command;
 
 pub(super) struct Process {
-    pub pid: Pid,
-    pub parent: Pid,
+    pub(crate) pid: Pid,
+    pub(crate) parent: Pid,
     /// Its name in `/proc`. It is not `pid` if `/proc` was mounted outside of this PID namespace.
     entry: i32,
 }

@@ -13,9 +13,9 @@ const SI_KERNEL: i32 = 0x80;
 /// A signal that has arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Received {
-    pub signal: Signal,
+    pub(crate) signal: Signal,
     /// Whether the terminal has sent it to the whole process group.
-    pub is_typed: bool,
+    pub(crate) is_typed: bool,
 }
 
 impl Received {

@@ -84,7 +84,7 @@ pub(crate) fn time(ms: i64) -> String {
 }
 
 /// Returns a line for an event. `members` gives the names.
-pub fn event(event: &ClusterEvent, members: &[MemberOverview]) -> String {
+pub(crate) fn event(event: &ClusterEvent, members: &[MemberOverview]) -> String {
     let member = match members.iter().find(|member| member.id == event.member) {
         Some(member) => super::top::name(member),
         None if event.member == 0 => "-".to_owned(),

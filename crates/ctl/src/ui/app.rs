@@ -105,12 +105,12 @@ impl App {
     }
 
     /// Returns the visible screen.
-    pub fn screen(&self) -> &Screen {
+    pub(crate) fn screen(&self) -> &Screen {
         &self.page().screen
     }
 
     /// Returns the text of the visible screen, and its position.
-    pub fn content(&self) -> (Content, usize) {
+    pub(crate) fn content(&self) -> (Content, usize) {
         let page = self.page();
         (self.content_of(page), page.position)
     }
@@ -144,17 +144,17 @@ impl App {
     }
 
     /// Returns what the visible screen leaves out.
-    pub fn notice(&self) -> Option<String> {
+    pub(crate) fn notice(&self) -> Option<String> {
         self.page().data.as_ref()?.notice()
     }
 
     /// Sets the number of visible lines.
-    pub fn resize(&mut self, height: usize) {
+    pub(crate) fn resize(&mut self, height: usize) {
         self.height = height.max(1);
     }
 
     /// Returns what to load in intervals.
-    pub fn refresh(&self) -> Vec<Effect> {
+    pub(crate) fn refresh(&self) -> Vec<Effect> {
         let mut screens = vec![Screen::Overview];
         if self.screen().is_live() && *self.screen() != Screen::Overview {
             screens.push(self.screen().clone());

@@ -25,7 +25,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "ui",
     args: &[],
     examples: &[
@@ -38,7 +38,7 @@ pub const PAGES: &[Page] = &[Page {
 const REFRESH: Duration = Duration::from_secs(2);
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     #[arg(hide = true)]
     args: Vec<String>,
     /// Allow changes
@@ -56,7 +56,7 @@ enum Message {
     Changed(Result<(), String>),
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     none(&flags.args, "ui command accepts no arguments")?;
     if !crate::output::is_terminal() || !std::io::stdin().is_terminal() {
         return Err(Failure::error(

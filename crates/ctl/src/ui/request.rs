@@ -25,7 +25,7 @@ const LEASES_MAX: usize = 500;
 const CHANGES_MAX: i64 = 50;
 
 /// Loads the data of a screen. With `serializable`, keys are those of the member, which works without a leader.
-pub async fn load(
+pub(crate) async fn load(
     client: &Client,
     screen: &Screen,
     separator: &Bytes,
@@ -148,7 +148,7 @@ async fn search(client: &Client, request: SearchRequest) -> rpc_client::Result<S
 }
 
 /// Executes a change, unless the key was changed since it was shown.
-pub async fn change(client: &Client, change: Change) -> Result<(), String> {
+pub(crate) async fn change(client: &Client, change: Change) -> Result<(), String> {
     let (
         Version {
             key,

@@ -64,7 +64,7 @@ pub enum Data {
 
 impl Data {
     /// Returns what the data leaves out.
-    pub fn notice(&self) -> Option<String> {
+    pub(crate) fn notice(&self) -> Option<String> {
         const LONGER: &str = ": use :keys with a longer prefix";
         let (rows, has_more, advice, is_restricted) = match self {
             Data::Keys(tree) => (tree.nodes.len(), !tree.cursor.is_empty(), LONGER, tree.restricted),
@@ -90,7 +90,7 @@ impl Data {
 
 /// Text of a screen.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Content {
+pub(crate) enum Content {
     /// Titles, and rows that can be selected. Columns whose title begins with a space are aligned to the right.
     Table(&'static [&'static str], Vec<Vec<String>>),
     /// Lines that can be scrolled.
@@ -111,7 +111,7 @@ With --write:   e  edit the value of a key      Ctrl-d          delete a key";
 
 impl Screen {
     /// Returns the title.
-    pub fn title(&self) -> String {
+    pub(crate) fn title(&self) -> String {
         match self {
             Screen::Overview => "Overview".into(),
             Screen::Keys(prefix) if prefix.is_empty() => "Keys".into(),
@@ -130,7 +130,7 @@ impl Screen {
     }
 
     /// Returns whether the data changes all the time, so that it is loaded again by itself.
-    pub fn is_live(&self) -> bool {
+    pub(crate) fn is_live(&self) -> bool {
         matches!(
             self,
             Screen::Overview | Screen::Locks | Screen::Requests | Screen::Leases | Screen::Events
@@ -138,7 +138,7 @@ impl Screen {
     }
 
     /// Returns the text for the data; `None` while there is none.
-    pub fn content(&self, data: Option<&Data>) -> Content {
+    pub(crate) fn content(&self, data: Option<&Data>) -> Content {
         let lines = |text: &str| Content::Text(text.lines().map(str::to_owned).collect());
         match data {
             None if *self == Screen::Help => lines(HELP),
@@ -166,7 +166,7 @@ impl Screen {
     }
 
     /// Returns the screen that a row opens.
-    pub fn open(&self, data: Option<&Data>, row: usize) -> Option<Screen> {
+    pub(crate) fn open(&self, data: Option<&Data>, row: usize) -> Option<Screen> {
         match data? {
             Data::Keys(tree) => {
                 let node = tree.nodes.get(row)?;

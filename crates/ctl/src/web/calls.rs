@@ -6,7 +6,7 @@ use futures::stream::BoxStream;
 use rpc_client::Client;
 
 /// Response to a call.
-pub enum Reply {
+pub(crate) enum Reply {
     /// One JSON document.
     Whole(String),
     /// Lines with one JSON document each.
@@ -14,7 +14,12 @@ pub enum Reply {
 }
 
 /// Sends the request in `body` to the method at `path`, which follows `/v3/`.
-pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Result<Reply, CallError> {
+pub(crate) async fn call(
+    client: &Client,
+    codec: &Codec,
+    path: &str,
+    body: &[u8],
+) -> Result<Reply, CallError> {
     macro_rules! unary {
         ($method:ident) => {{
             let response = client.$method(codec.parse(body)?).await?;

@@ -10,7 +10,7 @@ use http::{HeaderMap, header};
 
 /// What a request may get.
 #[derive(PartialEq, Debug)]
-pub enum Admitted<'a> {
+pub(crate) enum Admitted<'a> {
     /// Everything. This is the path after the secret.
     Owner(&'a str),
     /// Only this file of the console.
@@ -18,25 +18,25 @@ pub enum Admitted<'a> {
 }
 
 /// The check of one server.
-pub struct Guard {
+pub(crate) struct Guard {
     secret: String,
 }
 
 impl Guard {
     /// Creates a guard from random bytes.
-    pub fn new(random: [u8; 16]) -> Guard {
+    pub(crate) fn new(random: [u8; 16]) -> Guard {
         Guard {
             secret: hex::encode(random),
         }
     }
 
     /// Returns the first segment of all paths.
-    pub fn secret(&self) -> &str {
+    pub(crate) fn secret(&self) -> &str {
         &self.secret
     }
 
     /// Returns `None` for a request that is not admitted.
-    pub fn admit<'a>(&self, path: &'a str, headers: &HeaderMap) -> Option<Admitted<'a>> {
+    pub(crate) fn admit<'a>(&self, path: &'a str, headers: &HeaderMap) -> Option<Admitted<'a>> {
         let (secret, rest) = path.strip_prefix('/')?.split_once('/')?;
         let host = headers.get(header::HOST)?.to_str().ok()?;
         // Any port, because an SSH tunnel can change it. Another name may have been rebound by another site.

@@ -8,21 +8,21 @@ use prost_reflect::{
 use serde_json::{Value, json};
 
 /// gRPC codes.
-pub const INVALID_ARGUMENT: i32 = 3;
+pub(crate) const INVALID_ARGUMENT: i32 = 3;
 const DEADLINE_EXCEEDED: i32 = 4;
-pub const UNIMPLEMENTED: i32 = 12;
-pub const INTERNAL: i32 = 13;
+pub(crate) const UNIMPLEMENTED: i32 = 12;
+pub(crate) const INTERNAL: i32 = 13;
 const UNAVAILABLE: i32 = 14;
 
 /// A failed call.
-pub struct CallError {
-    pub code: i32,
-    pub message: String,
+pub(crate) struct CallError {
+    pub(crate) code: i32,
+    pub(crate) message: String,
     cause: Option<Box<rpc_client::Error>>,
 }
 
 impl CallError {
-    pub fn new(code: i32, message: impl ToString) -> CallError {
+    pub(crate) fn new(code: i32, message: impl ToString) -> CallError {
         let message = message.to_string();
         CallError {
             code,
@@ -32,7 +32,7 @@ impl CallError {
     }
 
     /// Returns the body of the response, or the last message of a stream.
-    pub fn to_json(&self) -> String {
+    pub(crate) fn to_json(&self) -> String {
         json!({ "error": { "code": self.code, "message": self.message } }).to_string()
     }
 }
@@ -65,17 +65,17 @@ impl From<rpc_client::Error> for CallError {
 
 /// Converts between JSON and messages.
 #[derive(Clone)]
-pub struct Codec(DescriptorPool);
+pub(crate) struct Codec(DescriptorPool);
 
 impl Codec {
-    pub fn new() -> Result<Codec> {
+    pub(crate) fn new() -> Result<Codec> {
         DescriptorPool::decode(rpc_client::DESCRIPTORS)
             .map(Codec)
             .map_err(Failure::error)
     }
 
     /// Parses a message. Ignores unknown fields, as the members do.
-    pub fn parse<M: Message + Default>(&self, json: &[u8]) -> Result<M, CallError> {
+    pub(crate) fn parse<M: Message + Default>(&self, json: &[u8]) -> Result<M, CallError> {
         let invalid = |error: &dyn std::error::Error| CallError::new(INVALID_ARGUMENT, error);
         let options = DeserializeOptions::new().deny_unknown_fields(false);
         let mut reader = serde_json::Deserializer::from_slice(json);
@@ -87,7 +87,7 @@ impl Codec {
     }
 
     /// Returns a message as JSON.
-    pub fn print<M: Message>(&self, message: &M) -> Result<Value, CallError> {
+    pub(crate) fn print<M: Message>(&self, message: &M) -> Result<Value, CallError> {
         let message = DynamicMessage::decode(self.descriptor::<M>()?, &message.encode_to_vec()[..]);
         let message = message.map_err(|error| CallError::new(INTERNAL, error))?;
         let options = SerializeOptions::new().use_proto_field_name(true);
@@ -96,7 +96,7 @@ impl Codec {
     }
 
     /// Returns a message of a stream as JSON.
-    pub fn print_result<M: Message>(&self, result: Result<M, CallError>) -> String {
+    pub(crate) fn print_result<M: Message>(&self, result: Result<M, CallError>) -> String {
         match result.and_then(|message| self.print(&message)) {
             Ok(message) => json!({ "result": message }).to_string(),
             Err(error) => error.to_json(),

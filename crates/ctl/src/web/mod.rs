@@ -36,7 +36,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "console",
     args: &[],
     examples: &[
@@ -52,7 +52,7 @@ pub const PAGES: &[Page] = &[Page {
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     #[arg(hide = true)]
     args: Vec<String>,
     /// Port on 127.0.0.1, 0 to pick a free port
@@ -63,7 +63,7 @@ pub struct Flags {
     open: bool,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     none(&flags.args, "console command accepts no arguments")?;
     let client = context.status_client().await?;
     // Wrong credentials and wrong ports get their explanation here, and not in the browser.

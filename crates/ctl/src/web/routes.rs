@@ -29,7 +29,7 @@ const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 
 /// State of all connections.
-pub struct Server {
+pub(crate) struct Server {
     client: Client,
     /// Replaces the console service, if the cluster does not have it.
     plain: Plain,
@@ -42,7 +42,7 @@ pub struct Server {
 
 impl Server {
     /// Creates a server that acts as `client`. `user` is its login, if it has one.
-    pub fn new(
+    pub(crate) fn new(
         client: Client,
         plain: Plain,
         has_service: bool,
@@ -61,7 +61,10 @@ impl Server {
     }
 
     /// Returns the response to a request.
-    pub async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+    pub(crate) async fn handle(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+    ) -> Result<Response<Body>, Infallible> {
         let path = request.uri().path().to_owned();
         let mut response = match self.guard.admit(&path, request.headers()) {
             Some(Admitted::Owner(path)) => self.route(path, request).await,

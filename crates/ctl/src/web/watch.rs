@@ -12,7 +12,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
 /// Serves the watch that the first message creates, until it fails or the page closes the socket.
-pub async fn serve(upgrade: OnUpgrade, client: Client, codec: Codec) -> Option<()> {
+pub(crate) async fn serve(upgrade: OnUpgrade, client: Client, codec: Codec) -> Option<()> {
     let stream = TokioIo::new(upgrade.await.ok()?);
     let mut socket = WebSocketStream::from_raw_socket(stream, Role::Server, None).await;
     let first = socket.next().await?.ok()?.into_data();

@@ -2,7 +2,7 @@
 
 support::seeded_bugs::declare! {
     /// Bugs in what a record contains.
-    pub enum AuditBug {
+    pub(crate) enum AuditBug {
         /// A rule with `level: values` counts although an earlier rule covers the key.
         EarlierRuleIgnored,
         /// The value of a range is recorded if a part of the range has such a rule.

@@ -21,7 +21,7 @@ use tonic::Code;
 const HEADER: usize = 5;
 
 /// A call that may have to be recorded when it ends.
-pub struct AuditedCall {
+pub(crate) struct AuditedCall {
     log: Arc<AuditLog>,
     client: Arc<ClientIdentity>,
     method: Rpc,
@@ -52,7 +52,7 @@ enum Record {
 
 impl AuditedCall {
     /// Returns `None` if no rule can match.
-    pub fn begin(
+    pub(crate) fn begin(
         log: &Arc<AuditLog>,
         client: &Arc<ClientIdentity>,
         method: Rpc,
@@ -70,7 +70,7 @@ impl AuditedCall {
     }
 
     /// Decides whether a request for keys is recorded, and begins its record.
-    pub fn describe_kv(&self, request: KvRequest<'_>) {
+    pub(crate) fn describe_kv(&self, request: KvRequest<'_>) {
         let request_type = match request.is_read_only_txn() {
             true => RequestType::Read,
             false => self.method.rules().audit,
@@ -85,7 +85,7 @@ impl AuditedCall {
     }
 
     /// Like [`describe_kv`](Self::describe_kv), for the encoded request of any method, with its gRPC header.
-    pub fn describe_framed(&self, framed: &[u8]) {
+    pub(crate) fn describe_framed(&self, framed: &[u8]) {
         if let Some((_, message)) = framed.split_at_checked(HEADER) {
             self.describe(message);
         }
@@ -184,13 +184,13 @@ impl AuditedCall {
     }
 
     /// Sets the revision of the response, and whether the comparisons of a transaction succeeded.
-    pub fn set_result(&self, revision: i64, succeeded: Option<bool>) {
+    pub(crate) fn set_result(&self, revision: i64, succeeded: Option<bool>) {
         let mut state = self.state.lock();
         (state.revision, state.succeeded) = (revision, succeeded);
     }
 
     /// Takes the result from the beginning of an encoded response, with its gRPC header.
-    pub fn read_result(&self, framed: &[u8]) {
+    pub(crate) fn read_result(&self, framed: &[u8]) {
         let response = framed.get(HEADER..).unwrap_or_default();
         if let Some((revision, succeeded)) = result(response) {
             let is_txn = self.method == Rpc::Txn;
@@ -200,7 +200,7 @@ impl AuditedCall {
 
     /// Records one watch of a stream. The stream itself has no record. Without `user`, the user who has opened the stream
     /// is recorded.
-    pub fn record_watch(&self, request: &pb::WatchCreateRequest, user: Option<&str>, code: Code) {
+    pub(crate) fn record_watch(&self, request: &pb::WatchCreateRequest, user: Option<&str>, code: Code) {
         let opened_by = self.state.lock().user.clone();
         let user = user.unwrap_or(&opened_by);
         if let Some(watch) = AuditedCall::begin(&self.log, &self.client, self.method, user) {
@@ -210,7 +210,7 @@ impl AuditedCall {
     }
 
     /// Records the call. Only the first end counts.
-    pub fn end(&self, code: Code, outcome: Outcome, took: Duration) {
+    pub(crate) fn end(&self, code: Code, outcome: Outcome, took: Duration) {
         if matches!(self.state.lock().record, Record::Undecided) {
             if self.method == Rpc::Watch {
                 return;

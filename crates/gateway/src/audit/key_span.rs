@@ -11,7 +11,7 @@ pub(crate) enum KeySpan<'a> {
 
 impl KeySpan<'_> {
     /// Returns whether any visited key can begin with `prefix`.
-    pub fn touches(&self, prefix: &[u8]) -> bool {
+    pub(crate) fn touches(&self, prefix: &[u8]) -> bool {
         match *self {
             KeySpan::Range(key, []) => key.starts_with(prefix),
             KeySpan::Range(key, end) => {
@@ -23,7 +23,7 @@ impl KeySpan<'_> {
     }
 
     /// Returns whether all visited keys begin with `prefix`.
-    pub fn is_within(&self, prefix: &[u8]) -> bool {
+    pub(crate) fn is_within(&self, prefix: &[u8]) -> bool {
         match *self {
             KeySpan::Range(key, []) | KeySpan::Prefix(key) => key.starts_with(prefix),
             KeySpan::Range(key, end) => {

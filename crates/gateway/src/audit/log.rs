@@ -19,7 +19,7 @@ const RECORDS_MAX: usize = 10_000;
 const BYTES_MAX: usize = 16 << 20;
 
 /// Passes records to the thread that writes them.
-pub struct AuditLog {
+pub(crate) struct AuditLog {
     policy: Policy,
     has_prefixes: bool,
     /// Whether a rule can match, by method.
@@ -31,18 +31,18 @@ pub struct AuditLog {
 /// Numbers that requests and the writer share.
 pub(super) struct Counters {
     /// Bytes of the records in the queue.
-    pub queued_bytes: AtomicUsize,
+    pub(crate) queued_bytes: AtomicUsize,
     /// When a full queue was last logged, in seconds since 1970.
-    pub overflow_logged: AtomicU64,
+    pub(crate) overflow_logged: AtomicU64,
     /// Dropped records that the log does not mention yet.
-    pub unreported: AtomicU64,
-    pub written: IntCounter,
-    pub dropped: IntCounter,
-    pub failures: IntCounter,
+    pub(crate) unreported: AtomicU64,
+    pub(crate) written: IntCounter,
+    pub(crate) dropped: IntCounter,
+    pub(crate) failures: IntCounter,
 }
 
 impl Counters {
-    pub fn register(registry: &Registry) -> prometheus::Result<Counters> {
+    pub(crate) fn register(registry: &Registry) -> prometheus::Result<Counters> {
         let help = "Records of the audit log that were written, and that were dropped because the log was too slow or failed.";
         let records = IntCounterVec::new(Opts::new("quorate_audit_records_total", help), &["result"])?;
         registry.register(Box::new(records.clone()))?;
@@ -60,7 +60,7 @@ impl Counters {
     }
 
     /// Counts records that were not written.
-    pub fn drop_records(&self, count: u64) {
+    pub(crate) fn drop_records(&self, count: u64) {
         self.unreported.fetch_add(count, Relaxed);
         self.dropped.inc_by(count);
     }
@@ -80,7 +80,7 @@ impl Counters {
 
 impl AuditLog {
     /// Starts the writer. It opens the output itself, because a disk can block.
-    pub fn start(options: &Options, registry: &Registry) -> Result<Arc<AuditLog>, Error> {
+    pub(crate) fn start(options: &Options, registry: &Registry) -> Result<Arc<AuditLog>, Error> {
         let (queue, messages) = sync_channel(RECORDS_MAX);
         let counters = Arc::new(Counters::register(registry)?);
         let writer = Writer::new(Arc::clone(&options.open), Arc::clone(&counters));
@@ -104,7 +104,7 @@ impl AuditLog {
     }
 
     /// Returns whether requests of a method can be recorded.
-    pub fn can_record(&self, method: Rpc) -> bool {
+    pub(crate) fn can_record(&self, method: Rpc) -> bool {
         self.can_record[method as usize]
     }
 
@@ -141,7 +141,7 @@ impl AuditLog {
     }
 
     /// Waits until everything has been written. Gives up after about `timeout` if the disk does not keep up.
-    pub fn flush(&self, timeout: Duration) {
+    pub(crate) fn flush(&self, timeout: Duration) {
         const ATTEMPTS: u32 = 100;
         let (done, written) = sync_channel(1);
         for _ in 0..ATTEMPTS {

@@ -20,10 +20,11 @@ mod request;
 mod writer;
 
 pub use api::methods::RequestType;
-pub use call::AuditedCall;
-pub use log::AuditLog;
+pub(crate) use call::AuditedCall;
+pub(crate) use log::AuditLog;
 pub use policy::{Level, Policy, Rule};
-pub use request::{KvRequest, request_descriptor};
+pub(crate) use request::KvRequest;
+pub use request::request_descriptor;
 
 use std::io;
 use std::sync::Arc;
@@ -33,7 +34,7 @@ pub type OpenOutput = Arc<dyn Fn() -> io::Result<Box<dyn io::Write + Send>> + Se
 
 /// Error that prevents the audit log from starting.
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub(crate) enum Error {
     /// The thread that writes records could not be started.
     #[error("cannot start the thread of the audit log")]
     Thread(#[source] io::Error),

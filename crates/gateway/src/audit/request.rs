@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 /// A request for keys.
 #[derive(Clone, Copy)]
-pub enum KvRequest<'a> {
+pub(crate) enum KvRequest<'a> {
     Range(&'a pb::RangeRequest),
     Put(&'a pb::PutRequest),
     DeleteRange(&'a pb::DeleteRangeRequest),
@@ -18,7 +18,7 @@ pub enum KvRequest<'a> {
 
 impl<'a> KvRequest<'a> {
     /// Returns the request of a log entry, if it is one for keys.
-    pub fn of(request: &'a Request) -> Option<KvRequest<'a>> {
+    pub(crate) fn of(request: &'a Request) -> Option<KvRequest<'a>> {
         match request {
             Request::Range(range) => Some(KvRequest::Range(range)),
             Request::Put(put) => Some(KvRequest::Put(put)),

@@ -24,9 +24,9 @@ pub(super) enum Message {
 
 pub(super) struct Record {
     /// When the request arrived.
-    pub time: SystemTime,
+    pub(crate) time: SystemTime,
     /// The other fields as JSON, with the closing brace.
-    pub fields: Vec<u8>,
+    pub(crate) fields: Vec<u8>,
 }
 
 pub(super) struct Writer {
@@ -42,7 +42,7 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub fn new(open: OpenOutput, counters: Arc<Counters>) -> Writer {
+    pub(crate) fn new(open: OpenOutput, counters: Arc<Counters>) -> Writer {
         Writer {
             open,
             counters,
@@ -54,7 +54,7 @@ impl Writer {
     }
 
     /// Writes all records until the log is dropped.
-    pub fn run(mut self, messages: &Receiver<Message>) {
+    pub(crate) fn run(mut self, messages: &Receiver<Message>) {
         // Problems with the file should be logged when the member starts, not when the first record is lost.
         self.open_output(now());
         while let Ok(first) = messages.recv() {

@@ -16,16 +16,16 @@ use tonic::Status;
 #[derive(Clone, Copy)]
 pub(crate) struct AdmissionHeaders<'a> {
     /// `client-api-version`.
-    pub version: Option<&'a [u8]>,
+    pub(crate) version: Option<&'a [u8]>,
     /// `hasleader`: whether the call must fail without a leader.
-    pub needs_leader: bool,
+    pub(crate) needs_leader: bool,
     /// Whether the call is a login that needs no quorum, see [`api::status_login`].
     is_status_login: bool,
 }
 
 impl<'a> AdmissionHeaders<'a> {
     /// Creates them from the values of `client-api-version` and `hasleader`.
-    pub fn new(version: Option<&'a [u8]>, has_leader: Option<&[u8]>) -> AdmissionHeaders<'a> {
+    pub(crate) fn new(version: Option<&'a [u8]>, has_leader: Option<&[u8]>) -> AdmissionHeaders<'a> {
         AdmissionHeaders {
             version,
             needs_leader: has_leader == Some(b"true"),
@@ -33,7 +33,7 @@ impl<'a> AdmissionHeaders<'a> {
         }
     }
 
-    pub fn of(method: Rpc, headers: &HeaderMap) -> AdmissionHeaders<'_> {
+    pub(crate) fn of(method: Rpc, headers: &HeaderMap) -> AdmissionHeaders<'_> {
         let value = |name: &str| headers.get(name).map(HeaderValue::as_bytes);
         AdmissionHeaders {
             is_status_login: method == Rpc::Authenticate && is_status_login(headers),
@@ -45,9 +45,9 @@ impl<'a> AdmissionHeaders<'a> {
 /// A call that may begin.
 pub(super) struct Admitted {
     /// To be held until the response has been sent.
-    pub charge: CallCharge,
+    pub(crate) charge: CallCharge,
     /// Time for which the call must wait first, because of the limits of its client.
-    pub delay: Duration,
+    pub(crate) delay: Duration,
 }
 
 /// Runs the checks that precede every handler, in etcd's order: learner, client version, quorum, leader. Then come the

@@ -14,7 +14,12 @@ pub(crate) struct ClientVersion(OnceLock<(Option<Box<[u8]>>, VersionCounters)>);
 
 impl ClientVersion {
     /// Counts a call with the header `client-api-version`.
-    pub fn count(&self, rpc_thread: &RpcThread, method: Rpc, version: Option<&[u8]>) -> Result<(), Status> {
+    pub(crate) fn count(
+        &self,
+        rpc_thread: &RpcThread,
+        method: Rpc,
+        version: Option<&[u8]>,
+    ) -> Result<(), Status> {
         let (known, counters) = match self.0.get() {
             Some(known) => known,
             None => {

@@ -14,11 +14,11 @@ use std::sync::Arc;
 /// State shared by all requests of one connection. A WebSocket keeps a clone after the HTTP connection has ended.
 #[derive(Clone)]
 pub(crate) struct Connection {
-    pub client: Arc<Client>,
-    pub rpc_thread: Arc<RpcThread>,
-    pub services: Arc<Services>,
-    pub version: ClientVersion,
-    pub failover: Arc<Failover>,
+    pub(crate) client: Arc<Client>,
+    pub(crate) rpc_thread: Arc<RpcThread>,
+    pub(crate) services: Arc<Services>,
+    pub(crate) version: ClientVersion,
+    pub(crate) failover: Arc<Failover>,
 }
 
 impl Connection {
@@ -26,7 +26,7 @@ impl Connection {
     ///
     /// gRPC's own libraries would never have chosen an etcd in this state. They repeat a refused request unnoticed, and
     /// their next connection [is held](crate::transport::refusal::hold).
-    pub async fn wait_until_open(&self, grpc_agent: Option<&str>) -> Result<(), tonic::Status> {
+    pub(crate) async fn wait_until_open(&self, grpc_agent: Option<&str>) -> Result<(), tonic::Status> {
         let libraries = ["grpc-go/", "grpc-java", "grpc-c/", "grpc-node-js/"];
         if grpc_agent.is_some_and(|agent| libraries.iter().any(|library| agent.contains(library))) {
             return Err(refusal());

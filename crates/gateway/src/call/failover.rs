@@ -37,7 +37,7 @@ pub(crate) struct Failover {
 }
 
 impl Failover {
-    pub fn new() -> Failover {
+    pub(crate) fn new() -> Failover {
         Failover {
             opened: Instant::now(),
             library: OnceLock::new(),
@@ -46,7 +46,7 @@ impl Failover {
         }
     }
 
-    pub fn identify(&self, library: impl FnOnce() -> Library) {
+    pub(crate) fn identify(&self, library: impl FnOnce() -> Library) {
         self.library.get_or_init(library);
     }
 
@@ -55,12 +55,12 @@ impl Failover {
     }
 
     /// Returns whether refused calls must be remembered, because the client does not tell whether it has other endpoints.
-    pub fn may_return(&self) -> bool {
+    pub(crate) fn may_return(&self) -> bool {
         matches!(self.library.get(), Some(Library::Go | Library::Java))
     }
 
     /// Returns the patience of a call that begins now.
-    pub fn patience(&self, cause: Option<Cause>) -> Patience {
+    pub(crate) fn patience(&self, cause: Option<Cause>) -> Patience {
         let (can_help, returned) = (cause != Some(Cause::Outage), self.returned.get());
         let leaves = match self.library.get() {
             Some(Library::Go | Library::Java) => {
@@ -77,7 +77,7 @@ impl Failover {
 
     /// Finds out whether the client has returned with a refused call. That need not be the first call of its connection.
     /// Returns whether this call must wait, whatever becomes of the others.
-    pub async fn notice_return(&self, loss: &QuorumLoss, call: CallSignature) -> bool {
+    pub(crate) async fn notice_return(&self, loss: &QuorumLoss, call: CallSignature) -> bool {
         let now = Instant::now();
         if self.returned.get().is_some() || now - self.opened > BACKLOG_TIME {
             return false;
@@ -98,7 +98,7 @@ impl Failover {
     }
 
     /// Waits until a stream should move to another member, for a cause that `matters` to it.
-    pub async fn departure(
+    pub(crate) async fn departure(
         &self,
         mut causes: watch::Receiver<Option<Cause>>,
         matters: impl Fn(Cause) -> bool,

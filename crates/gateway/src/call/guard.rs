@@ -16,13 +16,13 @@ use tonic::Code;
 
 /// Records the metrics of one call, however it ends. A call that is dropped counts as cancelled by its client.
 pub(crate) struct RpcMetricsGuard {
-    pub rpc_thread: Arc<RpcThread>,
-    pub method: Rpc,
-    pub started: Instant,
+    pub(crate) rpc_thread: Arc<RpcThread>,
+    pub(crate) method: Rpc,
+    pub(crate) started: Instant,
     /// `None` unless the call counts for the limits of its client, or can have a record in the audit log.
-    pub account: Option<Arc<CallAccount>>,
+    pub(crate) account: Option<Arc<CallAccount>>,
     /// Whether the call has changed anything so far. Its error and its record derive from this.
-    pub outcome: Outcome,
+    pub(crate) outcome: Outcome,
     ended: bool,
     /// Set if the call was slow, until its response has been sent.
     slow: Option<Box<SlowRequest>>,
@@ -36,7 +36,7 @@ impl RpcMetricsGuard {
         clippy::disallowed_methods,
         reason = "an edge: how long a call takes is what a clock shows"
     )]
-    pub fn start<'a>(
+    pub(crate) fn start<'a>(
         rpc_thread: Arc<RpcThread>,
         method: Rpc,
         trace_parent: impl FnOnce() -> Option<&'a [u8]>,
@@ -60,17 +60,17 @@ impl RpcMetricsGuard {
     }
 
     /// Returns the span of the call if it is traced.
-    pub fn span(&self) -> Option<SpanContext> {
+    pub(crate) fn span(&self) -> Option<SpanContext> {
         self.trace.as_ref().map(|call| call.context)
     }
 
     /// Records the end of the call. Only the first end counts.
-    pub fn end(&mut self, code: Code) {
+    pub(crate) fn end(&mut self, code: Code) {
         self.end_with(code, None, || None);
     }
 
     /// Like [`end`](Self::end), with facts about the call. `stats` runs only if the call was slow or is traced.
-    pub fn end_with(
+    pub(crate) fn end_with(
         &mut self,
         code: Code,
         client: Option<&ConnectionMemory>,
@@ -113,14 +113,14 @@ impl RpcMetricsGuard {
     }
 
     /// Notes that the request is passed to the node, or to a handler.
-    pub fn begin(&mut self) {
+    pub(crate) fn begin(&mut self) {
         self.outcome = self
             .if_has_effect(Outcome::Unknown)
             .unwrap_or(Outcome::NotApplied);
     }
 
     /// Notes the result of the node or the handler.
-    pub fn conclude(&mut self, error: Option<&tonic::Status>) {
+    pub(crate) fn conclude(&mut self, error: Option<&tonic::Status>) {
         self.outcome = match error {
             None => self
                 .if_has_effect(Outcome::Applied)
@@ -130,7 +130,7 @@ impl RpcMetricsGuard {
     }
 
     /// Returns the outcome that the client is told with an error.
-    pub fn reported_outcome(&self) -> Option<Outcome> {
+    pub(crate) fn reported_outcome(&self) -> Option<Outcome> {
         self.if_has_effect(self.outcome)
     }
 
@@ -140,14 +140,14 @@ impl RpcMetricsGuard {
     }
 
     /// Counts bytes of the request or response for the limits of the client.
-    pub fn charge(&self, bytes: u64) {
+    pub(crate) fn charge(&self, bytes: u64) {
         if let Some(account) = &self.account {
             account.charge(bytes);
         }
     }
 
     /// Adds the size of the response to the report about a slow call.
-    pub fn set_response_bytes(&mut self, bytes: impl FnOnce() -> usize) {
+    pub(crate) fn set_response_bytes(&mut self, bytes: impl FnOnce() -> usize) {
         if let Some(slow) = &mut self.slow {
             slow.response_bytes = bytes() as i64;
         }

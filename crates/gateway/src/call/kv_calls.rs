@@ -57,23 +57,23 @@ pub(crate) struct KvCalls {
 
 /// A call that waits for its result.
 pub(super) struct OpenCall {
-    pub stream: StreamId,
-    pub metrics: RpcMetricsGuard,
+    pub(crate) stream: StreamId,
+    pub(crate) metrics: RpcMetricsGuard,
     /// The time limit of the client.
-    pub timeout: Option<Duration>,
+    pub(crate) timeout: Option<Duration>,
     /// Facts about a write, for the report if it is slow.
-    pub stats: Option<RequestStats>,
+    pub(crate) stats: Option<RequestStats>,
     /// Held until the response has been sent.
-    pub charge: Option<CallCharge>,
+    pub(crate) charge: Option<CallCharge>,
     /// Is charged for the values in the response to a write, while it is applied.
-    pub meter: Option<Arc<dyn ReadMemory>>,
+    pub(crate) meter: Option<Arc<dyn ReadMemory>>,
 }
 
 /// A range that waits for its read barrier.
 pub(super) struct OpenRead {
-    pub call: OpenCall,
-    pub request: pb::RangeRequest,
-    pub caller: Caller,
+    pub(crate) call: OpenCall,
+    pub(crate) request: pb::RangeRequest,
+    pub(crate) caller: Caller,
 }
 
 /// A decoded request that is answered here.
@@ -125,7 +125,7 @@ fn request_kind(method: Rpc) -> Option<RequestKind> {
 
 impl KvCalls {
     /// Creates the calls of a connection. Call on the thread that serves it.
-    pub fn new(connection: Arc<Connection>) -> KvCalls {
+    pub(crate) fn new(connection: Arc<Connection>) -> KvCalls {
         KvCalls {
             pending: connection.rpc_thread.shared.node.pending_calls(),
             connection,

@@ -26,7 +26,12 @@ pub(super) struct PermissionCheck {
 
 impl PermissionCheck {
     /// Creates the check for a request, before its handler runs.
-    pub fn new(shared: &Shared, method: Rpc, credentials: Credentials, message: &[u8]) -> PermissionCheck {
+    pub(crate) fn new(
+        shared: &Shared,
+        method: Rpc,
+        credentials: Credentials,
+        message: &[u8],
+    ) -> PermissionCheck {
         PermissionCheck {
             permission: method.rules().permission,
             // The handler rejects a request that cannot be decoded.
@@ -38,7 +43,7 @@ impl PermissionCheck {
     }
 
     /// Remembers the user. Call when the handler has accepted the credentials, before they expire.
-    pub fn identify(&mut self, shared: &Shared) -> Result<(), Status> {
+    pub(crate) fn identify(&mut self, shared: &Shared) -> Result<(), Status> {
         if self.user.is_none() && shared.node.auth().is_enabled() {
             // A token from before the stream began needs no waiting.
             let caller = shared.identify_now(&self.credentials);
@@ -49,7 +54,7 @@ impl PermissionCheck {
     }
 
     /// Fails if the user has lost the permission.
-    pub fn run(&mut self, shared: &Shared) -> Result<(), Status> {
+    pub(crate) fn run(&mut self, shared: &Shared) -> Result<(), Status> {
         if shared.node.logins().is_current_weak_auth(&self.auth) {
             return Ok(());
         }

@@ -57,7 +57,7 @@ impl ResponseBody {
     }
 
     /// Returns what the call of this response has changed.
-    pub fn outcome(&self) -> Outcome {
+    pub(crate) fn outcome(&self) -> Outcome {
         match self {
             ResponseBody::Rpc(body) => body.call.outcome,
             ResponseBody::Whole(_) | ResponseBody::Stream(_) => Outcome::NotApplied,
@@ -96,13 +96,13 @@ impl Body for ResponseBody {
 
 /// Reasons for which the server ends a stream.
 pub(super) struct StreamChecks {
-    pub termination: Termination,
-    pub permission: Option<Box<PermissionCheck>>,
+    pub(crate) termination: Termination,
+    pub(crate) permission: Option<Box<PermissionCheck>>,
     pub(super) attempt: Option<Box<Attempt>>,
     /// A stream cannot replace its token, so an open one counts as a use of it.
-    pub _token: Option<Box<state_machine::auth::TokenHold>>,
+    pub(crate) _token: Option<Box<state_machine::auth::TokenHold>>,
     /// The certificate of a client behind a proxy.
-    pub _certificate: Option<Box<monitor::CertificateUse>>,
+    pub(crate) _certificate: Option<Box<monitor::CertificateUse>>,
 }
 
 /// What is known about a unary call, for the reports about slow and rejected ones.

@@ -32,7 +32,7 @@ struct OpenMessage {
 }
 
 impl JsonEncoder {
-    pub fn new(layout: &'static Layout, message: MessageBytes) -> JsonEncoder {
+    pub(crate) fn new(layout: &'static Layout, message: MessageBytes) -> JsonEncoder {
         JsonEncoder {
             layout,
             input: message,
@@ -41,12 +41,12 @@ impl JsonEncoder {
     }
 
     /// Returns the length of the input that has not been converted.
-    pub fn remaining(&self) -> usize {
+    pub(crate) fn remaining(&self) -> usize {
         self.input.remaining()
     }
 
     /// Appends to `json` until it has at least `len_min` bytes or the message is complete. Returns whether it is complete.
-    pub fn write(&mut self, json: &mut String, len_min: usize) -> Result<bool, Status> {
+    pub(crate) fn write(&mut self, json: &mut String, len_min: usize) -> Result<bool, Status> {
         if self.open.is_empty() {
             self.begin_message(json, 0, self.input.remaining())?;
         }

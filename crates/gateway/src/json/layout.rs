@@ -12,13 +12,13 @@ pub(super) struct Layout {
 
 /// One field of a message type.
 pub(super) struct Field {
-    pub number: u32,
+    pub(crate) number: u32,
     /// Name in JSON, with quotes and colon.
-    pub key: String,
-    pub is_repeated: bool,
+    pub(crate) key: String,
+    pub(crate) is_repeated: bool,
     /// Whether a default value on the wire differs from an absent field.
-    pub has_presence: bool,
-    pub kind: FieldKind,
+    pub(crate) has_presence: bool,
+    pub(crate) kind: FieldKind,
 }
 
 /// Type of a field, as far as it matters for JSON.
@@ -41,7 +41,7 @@ pub(super) enum FieldKind {
 
 impl Layout {
     /// Returns `None` if a field has a type that no response contains, for example a map.
-    pub fn new(message: &MessageDescriptor) -> Option<Layout> {
+    pub(crate) fn new(message: &MessageDescriptor) -> Option<Layout> {
         let mut types = vec![message.clone()];
         let mut indexes = HashMap::from([(message.full_name().to_owned(), 0)]);
         let mut messages = Vec::new();
@@ -59,7 +59,7 @@ impl Layout {
     }
 
     /// Returns a field of the message type with this index.
-    pub fn field(&self, message: usize, number: u32) -> Option<&Field> {
+    pub(crate) fn field(&self, message: usize, number: u32) -> Option<&Field> {
         self.messages
             .get(message)?
             .iter()

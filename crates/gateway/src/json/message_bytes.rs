@@ -12,7 +12,7 @@ pub(super) struct MessageBytes {
 }
 
 impl MessageBytes {
-    pub fn push(&mut self, bytes: Bytes) {
+    pub(crate) fn push(&mut self, bytes: Bytes) {
         if !bytes.is_empty() {
             self.len += bytes.len();
             self.buffers.push_back(bytes);
@@ -20,7 +20,7 @@ impl MessageBytes {
     }
 
     /// Removes and returns the first `len` bytes without a copy. Panics if there are fewer.
-    pub fn split_to(&mut self, len: usize) -> MessageBytes {
+    pub(crate) fn split_to(&mut self, len: usize) -> MessageBytes {
         assert!(len <= self.len, "split beyond the end of a message");
         let mut first = MessageBytes::default();
         while first.len < len
@@ -37,7 +37,7 @@ impl MessageBytes {
     }
 
     /// Returns the first `N` bytes without removing them, if there are so many.
-    pub fn first_bytes<const N: usize>(&self) -> Option<[u8; N]> {
+    pub(crate) fn first_bytes<const N: usize>(&self) -> Option<[u8; N]> {
         let mut bytes = self.buffers.iter().flatten().copied();
         let mut first = [0; N];
         for byte in &mut first {
@@ -46,7 +46,7 @@ impl MessageBytes {
         Some(first)
     }
 
-    pub fn into_buffers(self) -> VecDeque<Bytes> {
+    pub(crate) fn into_buffers(self) -> VecDeque<Bytes> {
         self.buffers
     }
 }

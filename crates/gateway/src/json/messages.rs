@@ -23,7 +23,7 @@ pub(super) struct MessageReader {
 
 impl MessageReader {
     /// Creates a reader. Fails if the headers already contain an error status.
-    pub fn new(
+    pub(crate) fn new(
         response: Response<ResponseBody>,
         memory: Option<Arc<ConnectionMemory>>,
     ) -> Result<MessageReader, Status> {
@@ -39,7 +39,7 @@ impl MessageReader {
     }
 
     /// Returns the next message; `None` once the call has ended successfully.
-    pub async fn next(&mut self) -> Result<Option<MessageBytes>, Status> {
+    pub(crate) async fn next(&mut self) -> Result<Option<MessageBytes>, Status> {
         loop {
             if let Some(message) = self.take() {
                 return self.charge(message).map(Some);

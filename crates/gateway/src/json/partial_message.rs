@@ -27,7 +27,7 @@ struct State {
 }
 
 impl PartialMessage {
-    pub fn new(memory: Arc<ConnectionMemory>) -> Arc<PartialMessage> {
+    pub(crate) fn new(memory: Arc<ConnectionMemory>) -> Arc<PartialMessage> {
         Arc::new(PartialMessage {
             memory,
             state: Mutex::default(),
@@ -35,12 +35,12 @@ impl PartialMessage {
     }
 
     /// Must be called when a data message has been received and handled.
-    pub fn end(&self) {
+    pub(crate) fn end(&self) {
         *self.state.lock() = State::default();
     }
 
     /// Must be called for a ping, a pong or a close message. They can arrive within a data message.
-    pub fn skip_control_frame(&self, payload: usize) {
+    pub(crate) fn skip_control_frame(&self, payload: usize) {
         let mut state = self.state.lock();
         state.bytes = state.bytes.saturating_sub(CONTROL_HEADER + payload);
         if state.bytes == 0 {
@@ -68,7 +68,7 @@ pub(super) struct ChargedStream<S> {
 }
 
 impl<S> ChargedStream<S> {
-    pub fn new(inner: S, message: Arc<PartialMessage>) -> ChargedStream<S> {
+    pub(crate) fn new(inner: S, message: Arc<PartialMessage>) -> ChargedStream<S> {
         ChargedStream { inner, message }
     }
 }

@@ -36,7 +36,7 @@ pub(super) struct RequestLimiter {
 
 impl RequestLimiter {
     /// Creates the limiter for a call with the metadata of `request`.
-    pub fn new<B>(connection: &Connection, method: Rpc, request: &Request<B>) -> RequestLimiter {
+    pub(crate) fn new<B>(connection: &Connection, method: Rpc, request: &Request<B>) -> RequestLimiter {
         RequestLimiter {
             rpc_thread: Arc::clone(&connection.rpc_thread),
             memory: Arc::clone(&connection.client.memory),
@@ -49,7 +49,7 @@ impl RequestLimiter {
     }
 
     /// Must be called whenever more of the object has arrived, with its length so far; zero between objects.
-    pub async fn received(&mut self, len: usize) -> Result<(), Status> {
+    pub(crate) async fn received(&mut self, len: usize) -> Result<(), Status> {
         if len > json_bytes_max(&self.rpc_thread) {
             return Err(Status::resource_exhausted(TOO_LARGE));
         }
@@ -72,7 +72,7 @@ impl RequestLimiter {
         Ok(())
     }
 
-    pub fn memory(&self) -> &Arc<ConnectionMemory> {
+    pub(crate) fn memory(&self) -> &Arc<ConnectionMemory> {
         &self.memory
     }
 }
@@ -83,7 +83,7 @@ pub(super) struct Deadline(Option<Pin<Box<Sleep>>>);
 
 impl Deadline {
     /// Returns whether the current request has been incomplete for [`MESSAGE_TIMEOUT`]. Wakes the task when it has.
-    pub fn is_over(&mut self, is_partial: bool, cx: &mut Context<'_>) -> bool {
+    pub(crate) fn is_over(&mut self, is_partial: bool, cx: &mut Context<'_>) -> bool {
         if !is_partial {
             self.0 = None;
             return false;

@@ -19,28 +19,28 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// Text around the message.
 #[derive(Clone, Copy)]
 pub(super) struct Envelope {
-    pub before: &'static str,
-    pub after: &'static str,
+    pub(crate) before: &'static str,
+    pub(crate) after: &'static str,
     /// Length up to which the text is one chunk, if there is memory for it.
     whole_max: usize,
 }
 
 impl Envelope {
     /// For the response of a unary call.
-    pub const NONE: Envelope = Envelope {
+    pub(crate) const NONE: Envelope = Envelope {
         before: "",
         after: "",
         whole_max: 0,
     };
     /// For a message of a stream.
-    pub const RESULT: Envelope = Envelope {
+    pub(crate) const RESULT: Envelope = Envelope {
         before: "{\"result\":",
         after: "}",
         // The WebSocket library keeps a buffer of the size of its largest frame.
         whole_max: 4 << 20,
     };
     /// For a line of a stream.
-    pub const LINE: Envelope = Envelope {
+    pub(crate) const LINE: Envelope = Envelope {
         before: "{\"result\":",
         after: "}\n",
         whole_max: usize::MAX,
@@ -67,7 +67,7 @@ enum Size {
 
 impl JsonChunks {
     /// Starts the conversion. `memory` must already be charged for the message itself.
-    pub fn new(
+    pub(crate) fn new(
         schema: &'static Schema,
         message: MessageBytes,
         envelope: Envelope,
@@ -87,7 +87,7 @@ impl JsonChunks {
     }
 
     /// Returns the next chunk, and the rest unless that was the last one. The chunk is charged until it has been sent.
-    pub async fn next(mut self) -> Result<(Bytes, Option<JsonChunks>), Status> {
+    pub(crate) async fn next(mut self) -> Result<(Bytes, Option<JsonChunks>), Status> {
         let charge = match &self.size {
             Size::Large(charge) => Arc::clone(charge),
             Size::Small(memory) => {

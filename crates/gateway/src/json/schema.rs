@@ -47,7 +47,7 @@ impl Schema {
     /// Converts a JSON request to protobuf. Empty input is an empty message. Fields can have their .proto name or be in
     /// camel case. Unknown fields are ignored, and so is text after the object, as in etcd. But a write is rejected if it
     /// would lose something that its sender has meant.
-    pub fn decode_request(&self, json: &[u8]) -> Result<Vec<u8>, Status> {
+    pub(crate) fn decode_request(&self, json: &[u8]) -> Result<Vec<u8>, Status> {
         if json.iter().all(u8::is_ascii_whitespace) {
             return Ok(Vec::new());
         }
@@ -77,7 +77,7 @@ impl Schema {
     }
 
     /// Returns an upper bound for the memory that converting a request needs: the library first builds a tree of it.
-    pub fn conversion_bytes(json: &[u8]) -> usize {
+    pub(crate) fn conversion_bytes(json: &[u8]) -> usize {
         /// A value in a list, with the spare capacity of the list.
         const VALUE: usize = 128;
         /// The fields of a message that is not empty.
@@ -92,7 +92,7 @@ impl Schema {
     }
 
     /// Starts the conversion of a response.
-    pub fn encoder(&'static self, response: MessageBytes) -> JsonEncoder {
+    pub(crate) fn encoder(&'static self, response: MessageBytes) -> JsonEncoder {
         JsonEncoder::new(&self.response, response)
     }
 }

@@ -38,7 +38,7 @@ impl fmt::Display for Error {
 
 impl JsonObjectSplitter {
     /// Creates a splitter for objects of at most `bytes_max` bytes.
-    pub fn new(bytes_max: usize) -> JsonObjectSplitter {
+    pub(crate) fn new(bytes_max: usize) -> JsonObjectSplitter {
         JsonObjectSplitter {
             buffer: BytesMut::new(),
             peak: 0,
@@ -53,7 +53,7 @@ impl JsonObjectSplitter {
     }
 
     /// Appends the next bytes of the body.
-    pub fn push(&mut self, bytes: &[u8]) {
+    pub(crate) fn push(&mut self, bytes: &[u8]) {
         if !self.has_ended {
             self.buffer.extend_from_slice(bytes);
             self.peak = self.peak.max(self.buffer.len());
@@ -61,7 +61,7 @@ impl JsonObjectSplitter {
     }
 
     /// Returns the next complete object. Only its braces and strings are checked, not its contents.
-    pub fn next(&mut self) -> Result<Option<Bytes>, Error> {
+    pub(crate) fn next(&mut self) -> Result<Option<Bytes>, Error> {
         while let Some(byte) = self.buffer.get(self.scanned).copied() {
             self.scanned += 1;
             if self.scanned > self.bytes_max {
@@ -99,12 +99,12 @@ impl JsonObjectSplitter {
     }
 
     /// Returns whether the body currently ends within an object.
-    pub fn is_inside(&self) -> bool {
+    pub(crate) fn is_inside(&self) -> bool {
         self.depth > 0
     }
 
     /// Returns how many bytes are buffered: those of an incomplete object once [`next`](Self::next) has returned `None`.
-    pub fn buffered(&self) -> usize {
+    pub(crate) fn buffered(&self) -> usize {
         self.buffer.len()
     }
 }

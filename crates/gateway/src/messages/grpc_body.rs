@@ -25,12 +25,12 @@ pub(crate) enum GrpcBody {
 
 impl GrpcBody {
     /// Creates the body for one message with its gRPC header.
-    pub fn message(framed: Bytes) -> GrpcBody {
+    pub(crate) fn message(framed: Bytes) -> GrpcBody {
         GrpcBody::Message(Some(framed))
     }
 
     /// Returns the beginning of a response that is complete.
-    pub fn first(&self) -> &[u8] {
+    pub(crate) fn first(&self) -> &[u8] {
         match self {
             GrpcBody::Message(Some(message)) => message,
             GrpcBody::Chunks(chunks) => chunks.front().map(|chunk| &chunk[..]).unwrap_or_default(),
@@ -39,7 +39,7 @@ impl GrpcBody {
     }
 
     /// Returns the number of bytes in a response that is complete.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         match self {
             GrpcBody::Message(message) => message.as_ref().map_or(0, Bytes::len),
             GrpcBody::Chunks(chunks) => chunks.iter().map(Bytes::len).sum(),
@@ -47,7 +47,7 @@ impl GrpcBody {
         }
     }
 
-    pub fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+    pub(crate) fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         match self {
             GrpcBody::Message(message) => {
                 let message = message.take();
@@ -75,7 +75,7 @@ impl GrpcBody {
         }
     }
 
-    pub fn is_end_stream(&self) -> bool {
+    pub(crate) fn is_end_stream(&self) -> bool {
         match self {
             GrpcBody::Message(_) | GrpcBody::Chunks(_) => false,
             GrpcBody::Done => true,

@@ -43,7 +43,7 @@ pub(crate) struct LongLivedBody {
 }
 
 impl LongLivedBody {
-    pub fn new(source: Responses<Outgoing>, memory: Arc<ConnectionMemory>) -> LongLivedBody {
+    pub(crate) fn new(source: Responses<Outgoing>, memory: Arc<ConnectionMemory>) -> LongLivedBody {
         LongLivedBody {
             source,
             memory,
@@ -54,7 +54,7 @@ impl LongLivedBody {
         }
     }
 
-    pub fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+    pub(crate) fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         while !self.done {
             if let Some(data) = self.frames.pop_front() {
                 return Poll::Ready(Some(Ok(Frame::data(data))));
@@ -77,7 +77,7 @@ impl LongLivedBody {
     }
 
     /// Returns whether the trailers have been sent.
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.done
     }
 

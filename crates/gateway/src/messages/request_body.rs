@@ -60,7 +60,7 @@ pub(crate) struct RequestBody {
 }
 
 impl RequestBody {
-    pub fn new(
+    pub(crate) fn new(
         source: RequestSource,
         headers: &mut http::HeaderMap,
         rpc_thread: Arc<RpcThread>,
@@ -79,17 +79,17 @@ impl RequestBody {
     }
 
     /// Keeps the whole request for the handler.
-    pub fn set_received(&mut self, framed: Bytes) {
+    pub(crate) fn set_received(&mut self, framed: Bytes) {
         self.received = framed;
     }
 
     /// Returns the message of [`set_received`](Self::set_received), without its gRPC header.
-    pub fn received_message(&self) -> &[u8] {
+    pub(crate) fn received_message(&self) -> &[u8] {
         self.received.get(super::unary::HEADER..).unwrap_or_default()
     }
 
     /// Returns the request of [`set_received`](Self::set_received).
-    pub fn take_received(&mut self) -> Bytes {
+    pub(crate) fn take_received(&mut self) -> Bytes {
         std::mem::take(&mut self.received)
     }
 
@@ -98,34 +98,34 @@ impl RequestBody {
         matches!(self.body.source(), RequestSource::Json(_))
     }
 
-    pub fn method(&self) -> Rpc {
+    pub(crate) fn method(&self) -> Rpc {
         self.method
     }
 
     /// Describes the request of [`set_received`](Self::set_received) for the audit log.
-    pub fn describe(&self) {
+    pub(crate) fn describe(&self) {
         if let Some(account) = &self.account {
             account.describe(&self.received);
         }
     }
 
     /// Returns the account of the call, if it has one.
-    pub fn account(&self) -> Option<&Arc<CallAccount>> {
+    pub(crate) fn account(&self) -> Option<&Arc<CallAccount>> {
         self.account.as_ref()
     }
 
     /// Returns the charge for the request, to be held until it has been handled.
-    pub fn take_charge(&mut self) -> Option<Charge> {
+    pub(crate) fn take_charge(&mut self) -> Option<Charge> {
         self.body.take_charge()
     }
 
     /// Returns the account of the connection that the request came from.
-    pub fn memory(&self) -> &Arc<ConnectionMemory> {
+    pub(crate) fn memory(&self) -> &Arc<ConnectionMemory> {
         self.body.memory()
     }
 
     /// Limits a compressed request of a caller without valid credentials. Its length is not known in advance.
-    pub async fn restrict_compressed(&mut self, parts: &http::request::Parts) {
+    pub(crate) async fn restrict_compressed(&mut self, parts: &http::request::Parts) {
         if let Err(status) = self.check_caller(parts, usize::MAX).await
             && let Some(decompressor) = self.body.decompressor()
         {
@@ -134,12 +134,12 @@ impl RequestBody {
     }
 
     /// Returns whether the messages can be compressed.
-    pub fn is_compressed(&mut self) -> bool {
+    pub(crate) fn is_compressed(&mut self) -> bool {
         self.body.decompressor().is_some()
     }
 
     /// Rejects a caller without valid credentials before the rest of a large request is received.
-    pub fn check_caller(
+    pub(crate) fn check_caller(
         &self,
         parts: &http::request::Parts,
         message_len: usize,

@@ -89,7 +89,10 @@ pub(crate) struct HealthListResponse {
 }
 
 impl Health {
-    pub async fn list(&self, _: Request<HealthListRequest>) -> Result<Response<HealthListResponse>, Status> {
+    pub(crate) async fn list(
+        &self,
+        _: Request<HealthListRequest>,
+    ) -> Result<Response<HealthListResponse>, Status> {
         let running = *self.0.defragmenting.borrow();
         let statuses = HashMap::from([(String::new(), self.0.serving(running))]);
         Ok(Response::new(HealthListResponse { statuses }))

@@ -60,7 +60,10 @@ pub(super) struct KeepAlives {
 type Renewed = (Vec<pb::LeaseKeepAliveResponse>, Arc<LeaseClient>);
 
 impl KeepAlives {
-    pub fn new(shared: Arc<Shared>, request: Request<Streaming<pb::LeaseKeepAliveRequest>>) -> KeepAlives {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
+    ) -> KeepAlives {
         KeepAlives {
             waiting: RenewalQueue::new(shared.node.election_timeout() / 2),
             shared,

@@ -27,7 +27,7 @@ pub(crate) struct Kv(pub Arc<Shared>);
 
 impl Kv {
     /// Handles a Range without decoding the key-value pairs that it reads.
-    pub async fn handle_range(
+    pub(crate) async fn handle_range(
         &self,
         request: Request<pb::RangeRequest>,
         memory: &Arc<ConnectionMemory>,
@@ -67,7 +67,7 @@ impl Kv {
     }
 
     /// Handles a put. The previous value is charged to `memory`.
-    pub async fn handle_put(
+    pub(crate) async fn handle_put(
         &self,
         request: Request<pb::PutRequest>,
         memory: &Arc<ConnectionMemory>,
@@ -77,7 +77,7 @@ impl Kv {
     }
 
     /// Handles a delete. The previous values are charged to `memory`.
-    pub async fn handle_delete_range(
+    pub(crate) async fn handle_delete_range(
         &self,
         request: Request<pb::DeleteRangeRequest>,
         memory: &Arc<ConnectionMemory>,
@@ -87,7 +87,7 @@ impl Kv {
     }
 
     /// Handles a transaction. The values in its response are charged to `memory` while they are read.
-    pub async fn handle_txn(
+    pub(crate) async fn handle_txn(
         &self,
         request: Request<pb::TxnRequest>,
         memory: &Arc<ConnectionMemory>,
@@ -220,7 +220,7 @@ fn chunk_counter(
 
 impl Shared {
     /// Runs the checks of a range that need no caller.
-    pub fn check_range(&self, request: &pb::RangeRequest) -> Result<(), Status> {
+    pub(crate) fn check_range(&self, request: &pb::RangeRequest) -> Result<(), Status> {
         if !request.serializable && !self.node.is_voter_or_replica() {
             return Err(rejected(Rejection::NotSupportedForLearner));
         }

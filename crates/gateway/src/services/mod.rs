@@ -126,7 +126,7 @@ macro_rules! streaming {
 }
 
 impl Services {
-    pub fn new(shared: &Arc<Shared>) -> Services {
+    pub(crate) fn new(shared: &Arc<Shared>) -> Services {
         let shared = || Arc::clone(shared);
         Services {
             kv: Arc::new(kv::Kv(shared())),
@@ -168,7 +168,7 @@ impl Services {
     }
 
     /// Handles a call that has passed the checks.
-    pub fn call(&self, method: Rpc, request: Request<RequestBody>) -> ResponseFuture {
+    pub(crate) fn call(&self, method: Rpc, request: Request<RequestBody>) -> ResponseFuture {
         match method {
             Rpc::Range => metered!(self.kv, request, handle_range),
             Rpc::Put => metered!(self.kv, request, handle_put),

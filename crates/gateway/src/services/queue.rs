@@ -24,13 +24,13 @@ const LEASE_SECONDS: i64 = 60;
 
 /// A queue, accessed on behalf of one caller.
 pub(super) struct WaitQueue {
-    pub shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     credentials: Credentials,
     caller: Caller,
     memory: Option<Arc<ConnectionMemory>>,
     /// A request has succeeded with the credentials of the call.
     is_admitted: AtomicBool,
-    pub rules: Queue,
+    pub(crate) rules: Queue,
 }
 
 /// Converts a status to the one that etcd returns. There, these services call their own server as clients, and most
@@ -54,7 +54,7 @@ async fn caller<T>(shared: &Shared, request: &Request<T>) -> Result<Caller, Stat
 }
 
 impl WaitQueue {
-    pub async fn open<T>(
+    pub(crate) async fn open<T>(
         shared: &Arc<Shared>,
         request: &Request<T>,
         name: &[u8],
@@ -108,7 +108,7 @@ impl WaitQueue {
     }
 
     /// Returns the caller's lease, or grants a new one.
-    pub async fn lease(&self, lease: i64) -> Result<LeaseId, Status> {
+    pub(crate) async fn lease(&self, lease: i64) -> Result<LeaseId, Status> {
         if lease != 0 {
             return Ok(LeaseId(lease));
         }
@@ -143,19 +143,19 @@ impl WaitQueue {
     }
 
     /// Opens a watch whose events are charged to the caller.
-    pub fn watch(&self, request: pb::WatchCreateRequest) -> Events {
+    pub(crate) fn watch(&self, request: pb::WatchCreateRequest) -> Events {
         Events::open(self.shared.node.watch_hub(), &request, self.memory.clone())
     }
 
     /// Returns the first key of the queue.
-    pub async fn first(&self) -> Result<(pb::ResponseHeader, Option<KeyValue>), Status> {
+    pub(crate) async fn first(&self) -> Result<(pb::ResponseHeader, Option<KeyValue>), Status> {
         let response = self.range(self.rules.first()).await?;
         let found = lock::found(&response).map_err(malformed)?;
         Ok((response.header.unwrap_or_default(), found))
     }
 
     /// Deletes a key from the queue.
-    pub async fn leave(&self, key: Bytes) -> Result<pb::DeleteRangeResponse, Status> {
+    pub(crate) async fn leave(&self, key: Bytes) -> Result<pb::DeleteRangeResponse, Status> {
         let request = pb::DeleteRangeRequest {
             key,
             ..Default::default()
@@ -189,7 +189,7 @@ impl WaitQueue {
         Ok(response)
     }
 
-    pub async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
+    pub(crate) async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
         state_machine::validate::txn(&request, self.shared.options.txn_ops_max).map_err(rejected)?;
         let (node, request) = (&self.shared.node, &request);
         let meter = self.memory.as_ref().map(ConnectionMemory::meter);

@@ -37,7 +37,7 @@ pub(crate) struct Watch(pub Arc<Shared>);
 
 impl Watch {
     /// Handles a call and returns the stream of its responses.
-    pub fn handle(&self, request: http::Request<RequestBody>) -> http::Response<GrpcBody> {
+    pub(crate) fn handle(&self, request: http::Request<RequestBody>) -> http::Response<GrpcBody> {
         if let Some(name) = compression(request.headers()) {
             let text = format!("grpc: Decompressor is not installed for grpc-encoding {name:?}");
             return unary::error_response(Status::unimplemented(text));

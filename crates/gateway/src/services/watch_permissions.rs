@@ -35,7 +35,7 @@ pub(super) struct WatchPermissions {
 }
 
 impl WatchPermissions {
-    pub fn new(shared: &Shared, client: Option<Arc<ClientIdentity>>) -> WatchPermissions {
+    pub(crate) fn new(shared: &Shared, client: Option<Arc<ClientIdentity>>) -> WatchPermissions {
         WatchPermissions {
             client,
             user: None,
@@ -59,7 +59,7 @@ impl WatchPermissions {
     }
 
     /// Notes the user of a new watcher. With a certificate, that can be a new user of the same name.
-    pub fn set_user(&mut self, user: Caller) {
+    pub(crate) fn set_user(&mut self, user: Caller) {
         self.user = Some(user);
     }
 
@@ -94,13 +94,13 @@ impl WatchPermissions {
     }
 
     /// Returns whether all watchers were checked since the last change of users and roles.
-    pub fn is_current(&self, shared: &Shared) -> bool {
+    pub(crate) fn is_current(&self, shared: &Shared) -> bool {
         self.next.is_none() && shared.node.logins().is_current_weak_auth(&self.auth)
     }
 
     /// Checks some watchers if users or roles have changed. Returns whether all are checked, or fails if the stream
     /// must end.
-    pub fn recheck(
+    pub(crate) fn recheck(
         &mut self,
         shared: &Shared,
         credentials: &Credentials,
@@ -154,7 +154,7 @@ impl WatchPermissions {
 
     /// Returns whether the client must not get a response, because its watcher was canceled. Clients resume from
     /// headers, so none may pass the events that are dropped here.
-    pub fn is_revoked(&mut self, response: &mut WatchResponse, control: &watch::WatchSender) -> bool {
+    pub(crate) fn is_revoked(&mut self, response: &mut WatchResponse, control: &watch::WatchSender) -> bool {
         if self.revoked.is_empty() {
             return false;
         }

@@ -26,12 +26,12 @@ pub(crate) struct CallAccount {
     method: Rpc,
     client: Option<LimitedClient>,
     /// `None` if the call cannot have a record.
-    pub audited: Option<AuditedCall>,
+    pub(crate) audited: Option<AuditedCall>,
 }
 
 impl Accounting {
     /// Returns `None` if no option needs accounts.
-    pub fn start(options: &Options, registry: &Registry) -> Result<Option<Accounting>, Error> {
+    pub(crate) fn start(options: &Options, registry: &Registry) -> Result<Option<Accounting>, Error> {
         let limiter = ClientLimiter::new(&options.client_limits, registry)?;
         let audit = options.resources.audit.as_ref();
         let audit_log = audit.map(|audit| AuditLog::start(audit, registry)).transpose()?;
@@ -40,7 +40,7 @@ impl Accounting {
     }
 
     /// Opens the account of a call that has arrived at `now`. `user` is empty without valid credentials.
-    pub fn open(
+    pub(crate) fn open(
         &self,
         identity: &Arc<ClientIdentity>,
         method: Rpc,
@@ -63,7 +63,7 @@ impl Accounting {
     }
 
     /// Returns whether a call of `user` would have to wait for the limits of its client.
-    pub fn is_throttled(&self, identity: &ClientIdentity, user: &str) -> bool {
+    pub(crate) fn is_throttled(&self, identity: &ClientIdentity, user: &str) -> bool {
         self.limiter.as_ref().is_some_and(|limiter| {
             let now = tokio::time::Instant::now().into_std();
             limiter.client(identity, user, now).is_throttled(now)
@@ -71,7 +71,7 @@ impl Accounting {
     }
 
     /// Waits until the records of all earlier calls have been written, but not longer than `timeout`.
-    pub fn flush(&self, timeout: Duration) {
+    pub(crate) fn flush(&self, timeout: Duration) {
         if let Some(log) = &self.audit_log {
             log.flush(timeout);
         }
@@ -80,7 +80,7 @@ impl Accounting {
 
 impl CallAccount {
     /// Checks the limits of the client, and returns how long the call must wait.
-    pub fn admit(&self, now: Instant) -> Result<Duration, Status> {
+    pub(crate) fn admit(&self, now: Instant) -> Result<Duration, Status> {
         match &self.client {
             Some(client) if self.method.rules().quota >= Quota::Requests => client.admit(now),
             _ => Ok(Duration::ZERO),
@@ -88,40 +88,40 @@ impl CallAccount {
     }
 
     /// Counts bytes that were received or sent.
-    pub fn charge(&self, bytes: u64) {
+    pub(crate) fn charge(&self, bytes: u64) {
         if let Some(client) = &self.client {
             client.charge(bytes);
         }
     }
 
     /// Returns the count for the watches of a stream, if the client has limits.
-    pub fn open_watches(&self) -> Option<OpenWatches> {
+    pub(crate) fn open_watches(&self) -> Option<OpenWatches> {
         self.client.clone().map(OpenWatches::new)
     }
 
     /// Takes the complete request of a call that has only one, with its gRPC header.
-    pub fn describe(&self, framed: &[u8]) {
+    pub(crate) fn describe(&self, framed: &[u8]) {
         if let Some(audited) = &self.audited {
             audited.describe_framed(framed);
         }
     }
 
     /// Sets the result of a successful call.
-    pub fn set_result(&self, header: Option<&pb::ResponseHeader>, succeeded: Option<bool>) {
+    pub(crate) fn set_result(&self, header: Option<&pb::ResponseHeader>, succeeded: Option<bool>) {
         if let Some(audited) = &self.audited {
             audited.set_result(header.map_or(0, |header| header.revision), succeeded);
         }
     }
 
     /// Takes the result from the beginning of an encoded response, with its gRPC header.
-    pub fn read_result(&self, framed: &[u8]) {
+    pub(crate) fn read_result(&self, framed: &[u8]) {
         if let Some(audited) = &self.audited {
             audited.read_result(framed);
         }
     }
 
     /// Records the end of the call.
-    pub fn end(&self, code: Code, outcome: Outcome, took: Duration) {
+    pub(crate) fn end(&self, code: Code, outcome: Outcome, took: Duration) {
         if let Some(audited) = &self.audited {
             audited.end(code, outcome, took);
         }

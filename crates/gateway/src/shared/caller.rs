@@ -30,18 +30,18 @@ pub(crate) enum Credentials {
 impl Credentials {
     /// Returns the first value of `token`, otherwise of `authorization`, both without `Bearer `, otherwise the
     /// certificate. The JSON gateway does not pass on certificates: a browser would send one for any page.
-    pub fn of<T>(request: &tonic::Request<T>) -> Credentials {
+    pub(crate) fn of<T>(request: &tonic::Request<T>) -> Credentials {
         Credentials::from_headers(request.metadata().as_ref(), request.extensions())
     }
 
     /// Like [`of`](Self::of), for a request that has not been decoded.
-    pub fn from_headers(headers: &http::HeaderMap, extensions: &http::Extensions) -> Credentials {
+    pub(crate) fn from_headers(headers: &http::HeaderMap, extensions: &http::Extensions) -> Credentials {
         let token = headers.get("token").or_else(|| headers.get("authorization"));
         Credentials::new(token.map(http::HeaderValue::as_bytes), extensions.get())
     }
 
     /// Returns the token if there is one, otherwise the certificate.
-    pub fn new(token: Option<&[u8]>, certificate: Option<&CertificateName>) -> Credentials {
+    pub(crate) fn new(token: Option<&[u8]>, certificate: Option<&CertificateName>) -> Credentials {
         if let Some(token) = token {
             // Invalid UTF-8 cannot be a valid token. The auth check rejects it.
             let token = String::from_utf8_lossy(token);
@@ -80,7 +80,7 @@ pub(crate) fn stream_principal<'a>(auth: &AuthSnapshot, caller: &'a Caller) -> R
 
 impl Shared {
     /// Returns the caller of a request. May refuse it, so call this before any part of it has been proposed.
-    pub async fn caller<T>(&self, request: &tonic::Request<T>) -> Result<Caller, Status> {
+    pub(crate) async fn caller<T>(&self, request: &tonic::Request<T>) -> Result<Caller, Status> {
         // Fast path for nearly all calls: authentication is disabled.
         if !self.node.auth().is_enabled() {
             return Ok(Caller::anonymous());
@@ -90,12 +90,20 @@ impl Shared {
     }
 
     /// Like [`caller`](Self::caller), but also accepts a status token if that suffices for the method.
-    pub async fn caller_of<T>(&self, method: Rpc, request: &tonic::Request<T>) -> Result<Caller, Status> {
+    pub(crate) async fn caller_of<T>(
+        &self,
+        method: Rpc,
+        request: &tonic::Request<T>,
+    ) -> Result<Caller, Status> {
         self.identify_for(method, &Credentials::of(request)).await
     }
 
     /// Like [`caller_of`](Self::caller_of), for credentials.
-    pub async fn identify_for(&self, method: Rpc, credentials: &Credentials) -> Result<Caller, Status> {
+    pub(crate) async fn identify_for(
+        &self,
+        method: Rpc,
+        credentials: &Credentials,
+    ) -> Result<Caller, Status> {
         match credentials {
             Credentials::Token(token)
                 if token.starts_with(state_machine::auth::STATUS_TOKEN_PREFIX)
@@ -149,7 +157,7 @@ impl Shared {
     }
 
     /// Authenticates the credentials.
-    pub async fn identify(&self, credentials: &Credentials) -> Result<Caller, Status> {
+    pub(crate) async fn identify(&self, credentials: &Credentials) -> Result<Caller, Status> {
         match (self.identify_now(credentials), credentials) {
             (Some(result), _) => result,
             (None, Credentials::Token(token)) => Box::pin(self.identify_token(token)).await.map_err(status),
@@ -159,7 +167,7 @@ impl Shared {
 
     /// Authenticates the credentials. Returns `None` for a token that this member may not know yet; see
     /// [`node::Logins::identify`].
-    pub fn identify_now(&self, credentials: &Credentials) -> Option<Result<Caller, Status>> {
+    pub(crate) fn identify_now(&self, credentials: &Credentials) -> Option<Result<Caller, Status>> {
         let rules = self.node.auth();
         if !rules.is_enabled() {
             return Some(Ok(Caller::anonymous()));
@@ -177,7 +185,7 @@ impl Shared {
 
     /// Rejects a caller without valid credentials before a large request of `len` bytes is received. Only a login has no
     /// credentials, and it must be short.
-    pub async fn check_large_request(
+    pub(crate) async fn check_large_request(
         &self,
         credentials: Credentials,
         is_login: bool,
@@ -199,7 +207,7 @@ impl Shared {
     }
 
     /// Returns the caller. Fails early if the method requires root and the caller is not root.
-    pub async fn root_caller<T>(&self, request: &tonic::Request<T>) -> Result<Caller, Status> {
+    pub(crate) async fn root_caller<T>(&self, request: &tonic::Request<T>) -> Result<Caller, Status> {
         let caller = self.caller(request).await?;
         self.node.logins().authorize_root(&caller).map_err(status)?;
         Ok(caller)

@@ -41,49 +41,49 @@ use tokio::sync::{Semaphore, watch};
 
 /// State that handlers need besides the request.
 pub(crate) struct Shared {
-    pub node: node::Handle,
-    pub options: Options,
-    pub metrics: Metrics,
-    pub registry: prometheus::Registry,
-    pub phase: watch::Receiver<Phase>,
+    pub(crate) node: node::Handle,
+    pub(crate) options: Options,
+    pub(crate) metrics: Metrics,
+    pub(crate) registry: prometheus::Registry,
+    pub(crate) phase: watch::Receiver<Phase>,
     /// True while no leader has been known for longer than an election takes.
-    pub leaderless: watch::Receiver<bool>,
-    pub quorum_loss: QuorumLoss,
-    pub opening: opening::Opening,
+    pub(crate) leaderless: watch::Receiver<bool>,
+    pub(crate) quorum_loss: QuorumLoss,
+    pub(crate) opening: opening::Opening,
     /// Number of running defragmentations.
-    pub defragmenting: watch::Sender<usize>,
+    pub(crate) defragmenting: watch::Sender<usize>,
     /// Memory that clients make this member hold.
-    pub memory: Arc<MemoryAccount>,
+    pub(crate) memory: Arc<MemoryAccount>,
     /// One permit per call through the JSON gateway.
-    pub json_calls: Arc<Semaphore>,
+    pub(crate) json_calls: Arc<Semaphore>,
     /// One permit per snapshot stream.
-    pub snapshots: Arc<Semaphore>,
+    pub(crate) snapshots: Arc<Semaphore>,
     /// Requests that wait for the registration of a member.
-    pub discovery_waiters: Waiters,
+    pub(crate) discovery_waiters: Waiters,
     /// Runs the queries of the console.
     #[cfg(feature = "console")]
-    pub queries: query_thread::QueryThread,
+    pub(crate) queries: query_thread::QueryThread,
     #[cfg(feature = "console")]
-    pub previews: preview_queue::PreviewQueue,
+    pub(crate) previews: preview_queue::PreviewQueue,
     pub(crate) monitor: Arc<Monitor>,
     pub(crate) load: attribution::LoadMeter,
     /// Wakes the open streams and waiting calls of each user.
     pub(crate) password_changes: Mutex<HashMap<String, watch::Sender<()>>>,
-    pub slow_requests: SlowRequests,
+    pub(crate) slow_requests: SlowRequests,
     /// `None` unless clients have limits, or requests are recorded.
-    pub accounting: Option<Accounting>,
+    pub(crate) accounting: Option<Accounting>,
     /// When the gateway was started.
-    pub started: Instant,
+    pub(crate) started: Instant,
 }
 
 impl Shared {
     /// Returns the header for a response that has no revision of its own.
-    pub fn header(&self) -> pb::ResponseHeader {
+    pub(crate) fn header(&self) -> pb::ResponseHeader {
         self.node.header()
     }
 
     /// Fills in the header of a response. A revision that is already set stays.
-    pub fn fill(&self, header: &mut Option<pb::ResponseHeader>) {
+    pub(crate) fn fill(&self, header: &mut Option<pb::ResponseHeader>) {
         let header = header.get_or_insert_default();
         let revision = header.revision;
         *header = self.node.header();

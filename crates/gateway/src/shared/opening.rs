@@ -14,14 +14,14 @@ pub(crate) struct Opening {
 }
 
 impl Opening {
-    pub fn new(state: Option<watch::Receiver<bool>>) -> Opening {
+    pub(crate) fn new(state: Option<watch::Receiver<bool>>) -> Opening {
         Opening {
             state,
             has_opened: AtomicBool::new(false),
         }
     }
 
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         if self.has_opened.load(Ordering::Relaxed) {
             return true;
         }
@@ -31,7 +31,7 @@ impl Opening {
     }
 
     /// Waits until all calls are served. Returns false if they never will be.
-    pub async fn wait(&self) -> bool {
+    pub(crate) async fn wait(&self) -> bool {
         match self.state.clone() {
             Some(mut state) => state.wait_for(|is_open| *is_open).await.is_ok(),
             None => true,

@@ -60,18 +60,18 @@ pub(crate) enum Cause {
 
 impl Cause {
     /// Returns whether a request with this need cannot be served.
-    pub fn stops(self, quorum: Quorum) -> bool {
+    pub(crate) fn stops(self, quorum: Quorum) -> bool {
         self != Cause::Lag || matches!(quorum, Quorum::Always | Quorum::Request)
     }
 
     /// Returns whether the member knows a leader.
-    pub fn has_leader(self) -> bool {
+    pub(crate) fn has_leader(self) -> bool {
         matches!(self, Cause::Lag | Cause::UnreachableLeader)
     }
 
     /// Returns a status after which etcd's clients resume a watch. They give up after the errors that they know by their
     /// text, such as `no leader`.
-    pub fn status(self) -> Status {
+    pub(crate) fn status(self) -> Status {
         Status::unavailable(match self {
             Cause::Lag => "etcdserver: member lags behind the others",
             Cause::UnreachableLeader => "etcdserver: member cannot connect to the leader",
@@ -85,11 +85,11 @@ pub(crate) struct QuorumLoss {
     /// Whether there is a cause. Read by every request.
     is_lost: AtomicBool,
     cause: watch::Sender<Option<Cause>>,
-    pub refused: Mutex<RefusedCalls>,
+    pub(crate) refused: Mutex<RefusedCalls>,
 }
 
 impl QuorumLoss {
-    pub fn new() -> QuorumLoss {
+    pub(crate) fn new() -> QuorumLoss {
         QuorumLoss {
             is_lost: AtomicBool::new(false),
             cause: watch::Sender::new(None),
@@ -97,16 +97,16 @@ impl QuorumLoss {
         }
     }
 
-    pub fn is_lost(&self) -> bool {
+    pub(crate) fn is_lost(&self) -> bool {
         self.is_lost.load(Ordering::Relaxed)
     }
 
-    pub fn cause(&self) -> Option<Cause> {
+    pub(crate) fn cause(&self) -> Option<Cause> {
         self.is_lost().then(|| *self.cause.borrow()).flatten()
     }
 
     /// Refuses the current call, which needs a quorum, if there is none. Call before any part of it has been proposed.
-    pub fn check(&self) -> Result<(), Status> {
+    pub(crate) fn check(&self) -> Result<(), Status> {
         match self.is_lost() && may_leave() {
             false => Ok(()),
             true => Err(refusal()),
@@ -114,7 +114,7 @@ impl QuorumLoss {
     }
 
     /// Returns whether the current call is refused, whatever its request.
-    pub fn refuses(&self, method: Rpc) -> bool {
+    pub(crate) fn refuses(&self, method: Rpc) -> bool {
         self.cause()
             .is_some_and(|cause| cause.stops(method.rules().quorum))
             && needs_quorum(method)
@@ -122,7 +122,7 @@ impl QuorumLoss {
     }
 
     /// Returns the status of a failed read. One that has waited for a leader in vain says so.
-    pub fn read_status(&self, error: node::Error) -> Status {
+    pub(crate) fn read_status(&self, error: node::Error) -> Status {
         match (error, self.cause()) {
             (node::Error::Rejected(Rejection::Timeout), Some(Cause::CutOff | Cause::Outage)) => {
                 status(Rejection::NoLeader.into())
@@ -131,12 +131,12 @@ impl QuorumLoss {
         }
     }
 
-    pub fn subscribe(&self) -> watch::Receiver<Option<Cause>> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Option<Cause>> {
         self.cause.subscribe()
     }
 
     /// Waits until the current call must be refused instead of waiting for this member's state.
-    pub async fn wait_until_lost(&self, quorum: Quorum) {
+    pub(crate) async fn wait_until_lost(&self, quorum: Quorum) {
         let is_refused =
             |cause: &Option<Cause>| may_leave() && cause.is_some_and(|cause| cause.stops(quorum));
         // Fails only without the sender, which is borrowed.
@@ -153,7 +153,7 @@ impl QuorumLoss {
 
 impl Shared {
     /// Returns whether a call that begins now may be refused, at once or while it waits for a leader.
-    pub fn may_refuse(&self) -> bool {
+    pub(crate) fn may_refuse(&self) -> bool {
         self.quorum_loss.is_lost() || self.node.leader().is_none() || !self.opening.is_open()
     }
 }

@@ -24,11 +24,11 @@ const CALLS_MAX: usize = 4096;
 #[derive(Clone, Copy)]
 pub(crate) struct CallSignature {
     /// `None` for Unix sockets.
-    pub address: Option<IpAddr>,
-    pub method: Rpc,
-    pub deadline: Option<Instant>,
+    pub(crate) address: Option<IpAddr>,
+    pub(crate) method: Rpc,
+    pub(crate) deadline: Option<Instant>,
     /// Hash of the request, if it has arrived in one piece at a member in trouble.
-    pub digest: Option<u64>,
+    pub(crate) digest: Option<u64>,
 }
 
 struct RefusedCall {
@@ -65,13 +65,13 @@ impl Default for RefusedCalls {
 }
 
 impl RefusedCalls {
-    pub fn add(&mut self, call: CallSignature, now: Instant) {
+    pub(crate) fn add(&mut self, call: CallSignature, now: Instant) {
         self.0.push(call.address, RefusedCall { call, time: now });
     }
 
     /// Returns whether a call on a connection that was `opened` later repeats a refused one, or `None` if no call from its
     /// address was refused.
-    pub fn has_returned(&self, call: &CallSignature, opened: Instant, now: Instant) -> Option<bool> {
+    pub(crate) fn has_returned(&self, call: &CallSignature, opened: Instant, now: Instant) -> Option<bool> {
         let recent = self
             .0
             .of(&call.address)

@@ -6,6 +6,6 @@ use std::sync::Arc;
 
 /// State shared by the connections of one RPC thread. Other threads rarely access it.
 pub(crate) struct RpcThread {
-    pub shared: Arc<Shared>,
-    pub counters: Arc<Counters>,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) counters: Arc<Counters>,
 }

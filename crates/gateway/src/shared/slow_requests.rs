@@ -38,7 +38,7 @@ impl SlowRequests {
     }
 
     /// Returns at most `max` requests that the caller may see, the newest first.
-    pub fn list(&self, max: usize, may_see: impl Fn(&SlowRequest) -> bool) -> Vec<SlowRequest> {
+    pub(crate) fn list(&self, max: usize, may_see: impl Fn(&SlowRequest) -> bool) -> Vec<SlowRequest> {
         let requests = self.0.lock();
         let newest_first = requests.iter().rev().map(|(_, request)| request);
         let visible = newest_first.filter(|request| may_see(request));

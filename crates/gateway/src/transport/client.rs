@@ -27,10 +27,10 @@ pub(crate) enum Phase {
 
 /// State shared by all connections.
 pub(crate) struct Transport {
-    pub options: Options,
-    pub phase: watch::Sender<Phase>,
+    pub(crate) options: Options,
+    pub(crate) phase: watch::Sender<Phase>,
     /// Memory that clients make this server hold.
-    pub memory: Arc<MemoryAccount>,
+    pub(crate) memory: Arc<MemoryAccount>,
     pub(crate) rejections: Arc<Rejections>,
     pub(crate) certificates: Arc<ClientCertificates>,
     /// Number of listeners that accept no connections, because the limit is reached.
@@ -39,7 +39,7 @@ pub(crate) struct Transport {
 }
 
 impl Transport {
-    pub fn new(options: Options, rejections: Arc<Rejections>) -> Arc<Transport> {
+    pub(crate) fn new(options: Options, rejections: Arc<Rejections>) -> Arc<Transport> {
         Arc::new(Transport {
             memory: MemoryAccount::new(options.client_memory_max),
             options,
@@ -54,16 +54,16 @@ impl Transport {
 
 /// The client of one connection.
 pub(crate) struct Client {
-    pub transport: Arc<Transport>,
-    pub protocols: AllowedProtocols,
+    pub(crate) transport: Arc<Transport>,
+    pub(crate) protocols: AllowedProtocols,
     /// Result of the TLS handshake; `None` for plain text.
-    pub certificate: Option<ClientCertificate>,
-    pub identity: Arc<ClientIdentity>,
+    pub(crate) certificate: Option<ClientCertificate>,
+    pub(crate) identity: Arc<ClientIdentity>,
     /// Memory that the client makes this server hold.
-    pub memory: Arc<ConnectionMemory>,
+    pub(crate) memory: Arc<ConnectionMemory>,
     /// Delays calls while the client does not read from its socket.
     pub(super) backpressure: Backpressure,
-    pub slot: Arc<Slot>,
+    pub(crate) slot: Arc<Slot>,
     /// For a long chain of certificates.
     pub(super) _handshake: Option<Charge>,
     pub(super) _certificate_use: Option<CertificateUse>,
@@ -73,17 +73,17 @@ pub(crate) struct Client {
 
 impl Client {
     /// Returns whether the connection's listener accepts gRPC calls.
-    pub fn accepts_grpc(&self) -> bool {
+    pub(crate) fn accepts_grpc(&self) -> bool {
         matches!(self.protocols, AllowedProtocols::All | AllowedProtocols::Grpc)
     }
 
     /// Returns the validity of the client's verified certificate, in seconds since 1970.
-    pub fn certificate_validity(&self) -> Option<&RangeInclusive<i64>> {
+    pub(crate) fn certificate_validity(&self) -> Option<&RangeInclusive<i64>> {
         self.certificate.as_ref()?.validity.as_ref()
     }
 
     /// Returns the user that the client's certificate names, if certificates identify users.
-    pub fn certificate_user(&self) -> Option<&CertificateName> {
+    pub(crate) fn certificate_user(&self) -> Option<&CertificateName> {
         let names_users = self.transport.options.certificate_users;
         let certificate = self.certificate.as_ref().filter(|_| names_users);
         certificate.and_then(|certificate| certificate.name.as_ref())
@@ -94,7 +94,7 @@ impl Client {
 pub(super) struct ConnectionGuard(Arc<watch::Sender<usize>>);
 
 impl ConnectionGuard {
-    pub fn new(connections: &Arc<watch::Sender<usize>>) -> ConnectionGuard {
+    pub(crate) fn new(connections: &Arc<watch::Sender<usize>>) -> ConnectionGuard {
         connections.send_modify(|count| *count += 1);
         ConnectionGuard(Arc::clone(connections))
     }

@@ -24,11 +24,11 @@ const PREFACE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An accepted connection on its way to an RPC thread.
 pub(super) struct AcceptedConnection {
-    pub socket: Accepted,
-    pub protocols: AllowedProtocols,
-    pub handshake: Handshake,
-    pub guard: ConnectionGuard,
-    pub slot: Arc<Slot>,
+    pub(crate) socket: Accepted,
+    pub(crate) protocols: AllowedProtocols,
+    pub(crate) handshake: Handshake,
+    pub(crate) guard: ConnectionGuard,
+    pub(crate) slot: Arc<Slot>,
 }
 
 /// Serves one connection until it closes. The steps that a gRPC connection does not stay in are boxed, to keep it small.

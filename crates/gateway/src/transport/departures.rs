@@ -30,7 +30,7 @@ struct Departure {
 pub(super) struct Departures(VecDeque<Departure>);
 
 impl Departures {
-    pub fn add(&mut self, address: Option<IpAddr>, fingerprint: Option<Fingerprint>, now: Instant) {
+    pub(crate) fn add(&mut self, address: Option<IpAddr>, fingerprint: Option<Fingerprint>, now: Instant) {
         self.expire(now);
         self.0.push_back(Departure {
             address,
@@ -40,14 +40,19 @@ impl Departures {
     }
 
     /// Returns whether any client at this address was sent away.
-    pub fn has(&mut self, address: Option<IpAddr>, now: Instant) -> bool {
+    pub(crate) fn has(&mut self, address: Option<IpAddr>, now: Instant) -> bool {
         self.expire(now);
         self.0.iter().any(|departure| departure.address == address)
     }
 
     /// Returns whether a new connection comes from a client that was sent away. True once for each time. A connection
     /// without a fingerprint may be that of any client at its address.
-    pub fn take(&mut self, address: Option<IpAddr>, fingerprint: Option<Fingerprint>, now: Instant) -> bool {
+    pub(crate) fn take(
+        &mut self,
+        address: Option<IpAddr>,
+        fingerprint: Option<Fingerprint>,
+        now: Instant,
+    ) -> bool {
         self.expire(now);
         let found = self.0.iter().position(|departure| {
             departure.address == address && (fingerprint.is_none() || departure.fingerprint == fingerprint)

@@ -13,7 +13,7 @@ use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
 #[derive(Clone, Default)]
-pub struct Output(Arc<Mutex<Vec<u8>>>);
+pub(crate) struct Output(Arc<Mutex<Vec<u8>>>);
 
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -26,7 +26,7 @@ impl Write for Output {
 }
 
 impl Output {
-    pub fn options(&self, rules: Vec<Rule>) -> Options {
+    pub(crate) fn options(&self, rules: Vec<Rule>) -> Options {
         let output = self.clone();
         Options {
             resources: gateway::Resources {
@@ -41,7 +41,7 @@ impl Output {
     }
 
     /// Returns all records. Call after the server has stopped.
-    pub fn records(&self) -> Vec<Value> {
+    pub(crate) fn records(&self) -> Vec<Value> {
         let text = String::from_utf8(self.0.lock().unwrap().clone()).unwrap();
         text.lines()
             .map(|line| serde_json::from_str(line).unwrap())
@@ -49,7 +49,7 @@ impl Output {
     }
 }
 
-pub fn rule(level: Level) -> Rule {
+pub(crate) fn rule(level: Level) -> Rule {
     Rule {
         level,
         users: Vec::new(),

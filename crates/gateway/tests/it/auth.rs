@@ -6,7 +6,7 @@ use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use tonic::{Code, Request};
 
-pub async fn token(server: &Server, user: &str) -> String {
+pub(crate) async fn token(server: &Server, user: &str) -> String {
     let request = pb::AuthenticateRequest {
         name: user.into(),
         password: format!("{user}'s"),
@@ -21,7 +21,7 @@ pub async fn token(server: &Server, user: &str) -> String {
         .token
 }
 
-pub fn with_token<T>(message: T, name: &'static str, token: &str) -> Request<T> {
+pub(crate) fn with_token<T>(message: T, name: &'static str, token: &str) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert(name, token.parse().unwrap());
     request
@@ -170,7 +170,7 @@ type WatchOf = (
     tonic::Streaming<pb::WatchResponse>,
 );
 
-pub async fn root(server: &Server) -> etcd_client::Client {
+pub(crate) async fn root(server: &Server) -> etcd_client::Client {
     let options = ConnectOptions::new().with_user("root", "root's");
     let client = etcd_client::Client::connect([server.url()], Some(options)).await;
     client.unwrap()

@@ -18,7 +18,7 @@ type Body = StreamBody<stream::Iter<std::vec::IntoIter<Result<Frame<Bytes>, Infa
 
 /// Everything that a client sees of a response.
 #[derive(PartialEq, Debug)]
-pub struct Response {
+pub(crate) struct Response {
     headers: HeaderMap,
     /// Code and message of a failed call. Its header can encode the same message in several ways.
     pub error: Option<(Code, String)>,
@@ -26,7 +26,7 @@ pub struct Response {
     trailers: Option<HeaderMap>,
 }
 
-pub struct Client {
+pub(crate) struct Client {
     connection: SendRequest<Body>,
     /// Requests that arrive in several frames are left to the services.
     frames: usize,
@@ -35,7 +35,7 @@ pub struct Client {
 
 impl Client {
     /// Connects. Each request is sent in this number of frames.
-    pub async fn connect(server: &Server, frames: usize) -> Client {
+    pub(crate) async fn connect(server: &Server, frames: usize) -> Client {
         let socket = TcpStream::connect(server.address).await.unwrap();
         let (connection, driver) = handshake(TokioExecutor::new(), TokioIo::new(socket))
             .await
@@ -48,7 +48,7 @@ impl Client {
         }
     }
 
-    pub async fn call(&mut self, method: &str, message: &[u8]) -> Response {
+    pub(crate) async fn call(&mut self, method: &str, message: &[u8]) -> Response {
         let mut body = vec![0];
         body.extend_from_slice(&(message.len() as u32).to_be_bytes());
         body.extend_from_slice(message);
@@ -98,7 +98,7 @@ fn compare_and_swap(version: i64) -> pb::TxnRequest {
     }
 }
 
-pub fn requests() -> Vec<(&'static str, Vec<u8>)> {
+pub(crate) fn requests() -> Vec<(&'static str, Vec<u8>)> {
     let with_previous = pb::PutRequest {
         prev_kv: true,
         ..put("a/1", "two")
@@ -227,7 +227,7 @@ async fn responses_do_not_depend_on_the_path_of_a_call() {
     }
 }
 
-pub async fn token(server: &Server) -> String {
+pub(crate) async fn token(server: &Server) -> String {
     let login = pb::AuthenticateRequest {
         name: "ada".into(),
         password: "ada's".into(),

@@ -7,7 +7,7 @@ use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 
-pub async fn send(
+pub(crate) async fn send(
     server: &Server,
     request: http::request::Builder,
     body: &str,
@@ -15,7 +15,7 @@ pub async fn send(
     send_as(server, request, body, false).await
 }
 
-pub async fn send_as(
+pub(crate) async fn send_as(
     server: &Server,
     request: http::request::Builder,
     body: &str,
@@ -37,7 +37,7 @@ pub async fn send_as(
     )
 }
 
-pub async fn get(server: &Server, path: &str) -> (StatusCode, String) {
+pub(crate) async fn get(server: &Server, path: &str) -> (StatusCode, String) {
     let (status, _, body) = send(server, Request::get(path), "").await;
     (status, body)
 }

@@ -10,9 +10,9 @@ use model::pb::etcdserverpb as pb;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-pub const HEADERS: u8 = 1;
-pub const RST_STREAM: u8 = 3;
-pub const GOAWAY: u8 = 7;
+pub(crate) const HEADERS: u8 = 1;
+pub(crate) const RST_STREAM: u8 = 3;
+pub(crate) const GOAWAY: u8 = 7;
 
 async fn connect(server: &Server) -> SendRequest<Full<Bytes>> {
     let stream = TcpStream::connect(server.address).await.unwrap();
@@ -53,17 +53,17 @@ async fn http_requests_are_answered_over_http2() {
 }
 
 /// A frame that the server has sent.
-pub struct Frame {
+pub(crate) struct Frame {
     pub kind: u8,
     pub stream: u32,
     pub payload: Vec<u8>,
 }
 
 /// Connection on which any bytes can be sent.
-pub struct RawClient(TcpStream);
+pub(crate) struct RawClient(TcpStream);
 
 impl RawClient {
-    pub async fn connect(server: &Server) -> RawClient {
+    pub(crate) async fn connect(server: &Server) -> RawClient {
         let mut stream = TcpStream::connect(server.address).await.unwrap();
         stream.set_nodelay(true).unwrap();
         let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
@@ -71,14 +71,14 @@ impl RawClient {
         RawClient(stream)
     }
 
-    pub async fn send(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
+    pub(crate) async fn send(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
         let [_, len @ ..] = (payload.len() as u32).to_be_bytes();
         let frame = [&len[..], &[kind, flags], &stream.to_be_bytes(), payload].concat();
         self.0.write_all(&frame).await.unwrap();
     }
 
     /// Sends the first requests of the connection in one write, all with these headers and without a body.
-    pub async fn send_requests(&mut self, block: &[u8], count: u32) {
+    pub(crate) async fn send_requests(&mut self, block: &[u8], count: u32) {
         const END_STREAM_AND_HEADERS: u8 = 5;
         let [_, len @ ..] = (block.len() as u32).to_be_bytes();
         let frame = |number: u32| {
@@ -97,7 +97,7 @@ impl RawClient {
     }
 
     /// Receives up to a frame of one of these kinds.
-    pub async fn receive(&mut self, kinds: &[u8]) -> Frame {
+    pub(crate) async fn receive(&mut self, kinds: &[u8]) -> Frame {
         within(async {
             loop {
                 let mut header = [0; 9];
@@ -119,7 +119,7 @@ impl RawClient {
 }
 
 /// Returns a header block without compression.
-pub fn block(fields: &[(&str, &str)]) -> Vec<u8> {
+pub(crate) fn block(fields: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     for (name, value) in fields {
         block.push(0);

@@ -214,7 +214,7 @@ async fn calls_beyond_the_limit_of_streams_wait() {
 }
 
 /// Puts `count` keys `k0`, `k1` and so on with values of `len` bytes.
-pub async fn fill(server: &Server, count: usize, len: usize) {
+pub(crate) async fn fill(server: &Server, count: usize, len: usize) {
     let mut client = server.kv().await;
     for number in 0..count {
         let request = pb::PutRequest {
@@ -226,7 +226,7 @@ pub async fn fill(server: &Server, count: usize, len: usize) {
     }
 }
 
-pub const ALL_KEYS: &str = r#"{"key":"aw==","range_end":"bA=="}"#;
+pub(crate) const ALL_KEYS: &str = r#"{"key":"aw==","range_end":"bA=="}"#;
 
 #[tokio::test]
 async fn large_responses_are_sent_in_chunks() {
@@ -247,7 +247,7 @@ async fn large_responses_are_sent_in_chunks() {
 }
 
 /// Connects with a small receive buffer, so that unread responses stay at the server.
-pub async fn connect(server: &Server) -> TcpStream {
+pub(crate) async fn connect(server: &Server) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_recv_buffer_size(4096).unwrap();
     socket.connect(server.address).await.unwrap()
@@ -271,7 +271,7 @@ fn unfinished_object(len: usize) -> Vec<u8> {
 }
 
 /// Waits until the server has responded to `count` of the sockets or has closed them.
-pub async fn until_given_up(sockets: &mut [TcpStream], count: usize) {
+pub(crate) async fn until_given_up(sockets: &mut [TcpStream], count: usize) {
     let mut buffers = vec![[0]; sockets.len()];
     let reads = sockets.iter_mut().zip(&mut buffers);
     let mut reads: FuturesUnordered<_> = reads.map(|(socket, buffer)| socket.read(buffer)).collect();
@@ -281,7 +281,7 @@ pub async fn until_given_up(sockets: &mut [TcpStream], count: usize) {
 }
 
 /// Reads keys until the server has memory for the response: it closes only connections that have stalled for a while.
-pub async fn until_served(server: &Server, path: &str, body: &str) {
+pub(crate) async fn until_served(server: &Server, path: &str, body: &str) {
     let served = async { while post(server, path, body).await.0 != StatusCode::OK {} };
     within(served).await;
 }

@@ -20,7 +20,7 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tonic::{Code, Status};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Path {
+pub(crate) enum Path {
     /// gRPC in one frame, which the connection answers itself if it can.
     Direct,
     /// gRPC in two frames, which is left to the services.
@@ -31,17 +31,17 @@ pub enum Path {
 
 /// The error of a call.
 #[derive(Debug)]
-pub struct Failure {
+pub(crate) struct Failure {
     pub message: String,
     /// The header with the outcome. WebSockets have none.
     pub outcome: Option<String>,
 }
 
 /// Parts of the responses, as they arrive.
-pub type Responses = BoxStream<'static, Result<Bytes, Failure>>;
+pub(crate) type Responses = BoxStream<'static, Result<Bytes, Failure>>;
 
 /// Returns the paths on which a method is served.
-pub fn paths(method: Rpc) -> &'static [Path] {
+pub(crate) fn paths(method: Rpc) -> &'static [Path] {
     match json_path(method) {
         Some(_) => &[Path::Direct, Path::Services, Path::Json, Path::WebSocket],
         None => &[Path::Direct, Path::Services],
@@ -84,7 +84,7 @@ fn to_json(method: Rpc, request: &Value) -> String {
 }
 
 /// Begins a call on a connection of its own.
-pub async fn call(
+pub(crate) async fn call(
     server: &Server,
     path: Path,
     method: Rpc,
@@ -181,7 +181,7 @@ fn json_error(data: &[u8]) -> Option<String> {
 }
 
 /// Returns the error with which a call begins. That of a watcher is part of its first response.
-pub async fn first_error(mut responses: Responses) -> Option<Failure> {
+pub(crate) async fn first_error(mut responses: Responses) -> Option<Failure> {
     let data = match within(responses.next()).await? {
         Ok(data) => data,
         Err(failure) => return Some(failure),
@@ -195,7 +195,7 @@ pub async fn first_error(mut responses: Responses) -> Option<Failure> {
 }
 
 /// Reads all responses, and returns the error at their end.
-pub async fn last_error(mut responses: Responses) -> Option<Failure> {
+pub(crate) async fn last_error(mut responses: Responses) -> Option<Failure> {
     loop {
         if let Err(failure) = within(responses.next()).await? {
             return Some(failure);

@@ -18,7 +18,7 @@ use tonic::transport::{Channel, Endpoint, Uri};
 const HANDSHAKE: u8 = 0x16;
 
 /// Accepts every client as ada.
-pub struct FakeTls;
+pub(crate) struct FakeTls;
 
 impl Secure for FakeTls {
     fn handshake(

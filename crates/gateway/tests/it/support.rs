@@ -27,11 +27,11 @@ use tokio::task::JoinHandle;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
-pub const MEMBER: u64 = 0x8e9e05c52164694d;
-pub const CLUSTER: u64 = 0xcdf818194e3a8c32;
+pub(crate) const MEMBER: u64 = 0x8e9e05c52164694d;
+pub(crate) const CLUSTER: u64 = 0xcdf818194e3a8c32;
 
 /// A single-member node and its gateway.
-pub struct Server {
+pub(crate) struct Server {
     pub address: SocketAddr,
     pub node: Handle,
     pub shutdown: Option<oneshot::Sender<()>>,
@@ -40,16 +40,16 @@ pub struct Server {
 }
 
 impl Server {
-    pub async fn start() -> Server {
+    pub(crate) async fn start() -> Server {
         Server::with(Options::default()).await
     }
 
-    pub async fn with(options: Options) -> Server {
+    pub(crate) async fn with(options: Options) -> Server {
         Server::with_node(options, |_, _| {}).await
     }
 
     /// Starts a server after `change` has changed the options and resources of its node.
-    pub async fn with_node(
+    pub(crate) async fn with_node(
         options: Options,
         change: impl FnOnce(&mut node::Options, &mut node::Resources),
     ) -> Server {
@@ -60,7 +60,7 @@ impl Server {
     }
 
     /// Starts a server that accepts connections with and without a handshake.
-    pub async fn secured(options: Options) -> Server {
+    pub(crate) async fn secured(options: Options) -> Server {
         Server::listening(
             options,
             |_, _| {},
@@ -69,7 +69,7 @@ impl Server {
         .await
     }
 
-    pub async fn listening(
+    pub(crate) async fn listening(
         options: Options,
         change: impl FnOnce(&mut node::Options, &mut node::Resources),
         listener: impl FnOnce(Accept) -> Listener,
@@ -104,11 +104,11 @@ impl Server {
         }
     }
 
-    pub fn url(&self) -> String {
+    pub(crate) fn url(&self) -> String {
         format!("http://{}", self.address)
     }
 
-    pub async fn channel(&self) -> Channel {
+    pub(crate) async fn channel(&self) -> Channel {
         Endpoint::from_shared(self.url())
             .unwrap()
             .connect()
@@ -117,7 +117,7 @@ impl Server {
     }
 
     /// Returns a channel of a client that a member may send to other members.
-    pub async fn movable_channel(&self) -> Channel {
+    pub(crate) async fn movable_channel(&self) -> Channel {
         let endpoint = Endpoint::from_shared(self.url()).unwrap();
         endpoint
             .user_agent("quorate-client/failover")
@@ -127,48 +127,48 @@ impl Server {
             .unwrap()
     }
 
-    pub async fn kv(&self) -> KvClient<Channel> {
+    pub(crate) async fn kv(&self) -> KvClient<Channel> {
         KvClient::new(self.channel().await)
     }
 
-    pub async fn watch(&self) -> WatchClient<Channel> {
+    pub(crate) async fn watch(&self) -> WatchClient<Channel> {
         WatchClient::new(self.channel().await)
     }
 
-    pub async fn lease(&self) -> LeaseClient<Channel> {
+    pub(crate) async fn lease(&self) -> LeaseClient<Channel> {
         LeaseClient::new(self.channel().await)
     }
 
-    pub async fn cluster(&self) -> ClusterClient<Channel> {
+    pub(crate) async fn cluster(&self) -> ClusterClient<Channel> {
         ClusterClient::new(self.channel().await)
     }
 
-    pub async fn maintenance(&self) -> MaintenanceClient<Channel> {
+    pub(crate) async fn maintenance(&self) -> MaintenanceClient<Channel> {
         MaintenanceClient::new(self.channel().await)
     }
 
-    pub async fn auth(&self) -> AuthClient<Channel> {
+    pub(crate) async fn auth(&self) -> AuthClient<Channel> {
         AuthClient::new(self.channel().await)
     }
 
-    pub async fn lock(&self) -> LockClient<Channel> {
+    pub(crate) async fn lock(&self) -> LockClient<Channel> {
         LockClient::new(self.channel().await)
     }
 
-    pub async fn election(&self) -> ElectionClient<Channel> {
+    pub(crate) async fn election(&self) -> ElectionClient<Channel> {
         ElectionClient::new(self.channel().await)
     }
 
-    pub async fn console(&self) -> ConsoleClient<Channel> {
+    pub(crate) async fn console(&self) -> ConsoleClient<Channel> {
         ConsoleClient::new(self.channel().await)
     }
 
-    pub async fn etcd(&self) -> etcd_client::Client {
+    pub(crate) async fn etcd(&self) -> etcd_client::Client {
         etcd_client::Client::connect([self.url()], None).await.unwrap()
     }
 
     /// Stops the gateway, then the node.
-    pub async fn stop(mut self) {
+    pub(crate) async fn stop(mut self) {
         let _ = self.shutdown.take().unwrap().send(());
         within(&mut self.serving).await.unwrap().unwrap();
         within(self.node.stop()).await;
@@ -194,7 +194,7 @@ fn resources(data: &TempDir, registry: prometheus::Registry) -> node::Resources 
 
 /// Peers and transport of a cluster with a single member.
 #[derive(Default)]
-pub struct NoPeers {
+pub(crate) struct NoPeers {
     /// Whether a leader that a test makes up counts as one that can be called.
     pub can_call: bool,
 }
@@ -248,7 +248,7 @@ impl raft_engine::Transport for NoPeers {
 }
 
 /// Fails if the future takes longer than 20 s. Nothing in these tests takes that long.
-pub async fn within<T>(future: impl Future<Output = T>) -> T {
+pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(20), future)
         .await
         .expect("timed out")
@@ -256,12 +256,12 @@ pub async fn within<T>(future: impl Future<Output = T>) -> T {
 
 /// Returns the code and message of a failed call.
 #[track_caller]
-pub fn rejection<T: std::fmt::Debug>(result: Result<T, Status>) -> (Code, String) {
+pub(crate) fn rejection<T: std::fmt::Debug>(result: Result<T, Status>) -> (Code, String) {
     let status = result.expect_err("the call should have failed");
     (status.code(), status.message().to_owned())
 }
 
-pub fn put(key: &'static str, value: &'static str) -> pb::PutRequest {
+pub(crate) fn put(key: &'static str, value: &'static str) -> pb::PutRequest {
     pb::PutRequest {
         key: key.into(),
         value: value.into(),
@@ -269,7 +269,7 @@ pub fn put(key: &'static str, value: &'static str) -> pb::PutRequest {
     }
 }
 
-pub fn get(key: &'static str) -> pb::RangeRequest {
+pub(crate) fn get(key: &'static str) -> pb::RangeRequest {
     pb::RangeRequest {
         key: key.into(),
         ..Default::default()
@@ -277,7 +277,7 @@ pub fn get(key: &'static str) -> pb::RangeRequest {
 }
 
 /// Returns a request for all keys in `from..to`.
-pub fn range(from: &'static str, to: &'static str) -> pb::RangeRequest {
+pub(crate) fn range(from: &'static str, to: &'static str) -> pb::RangeRequest {
     pb::RangeRequest {
         key: from.into(),
         range_end: to.into(),
@@ -285,12 +285,12 @@ pub fn range(from: &'static str, to: &'static str) -> pb::RangeRequest {
     }
 }
 
-pub fn kv(encoded: &Bytes) -> KeyValue {
+pub(crate) fn kv(encoded: &Bytes) -> KeyValue {
     KeyValue::decode(encoded.clone()).unwrap()
 }
 
 /// Returns `key=value` for each pair.
-pub fn pairs(kvs: &[Bytes]) -> Vec<String> {
+pub(crate) fn pairs(kvs: &[Bytes]) -> Vec<String> {
     let text = |bytes: &Bytes| String::from_utf8(bytes.to_vec()).unwrap();
     kvs.iter()
         .map(|encoded| {
@@ -301,7 +301,7 @@ pub fn pairs(kvs: &[Bytes]) -> Vec<String> {
 }
 
 /// Enables authentication with the users root and ada; ada can read and write `a/`.
-pub async fn enable_auth(server: &Server) {
+pub(crate) async fn enable_auth(server: &Server) {
     let mut client = server.etcd().await;
     client.role_add("writer").await.unwrap();
     let permission = etcd_client::Permission::new(etcd_client::PermissionType::Readwrite, "a/").with_prefix();

@@ -316,7 +316,8 @@ impl Connection {
     }
 
     /// Returns the number of bytes that wait until the client opens its windows, or until there is room in the output.
-    pub fn blocked_len(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn blocked_len(&self) -> usize {
         self.blocked_len
     }
 

@@ -34,17 +34,17 @@ impl Default for Encoder {
 
 impl Encoder {
     /// Blocks for a successful gRPC response, if [`is_warm`](Self::is_warm): `:status: 200` and `content-type`.
-    pub const GRPC_HEADERS: [u8; 2] = [0x88, 0x80 | (NEWEST + 1)];
+    pub(crate) const GRPC_HEADERS: [u8; 2] = [0x88, 0x80 | (NEWEST + 1)];
     /// The same for its trailers: `grpc-status: 0`.
-    pub const GRPC_TRAILERS: [u8; 1] = [0x80 | NEWEST];
+    pub(crate) const GRPC_TRAILERS: [u8; 1] = [0x80 | NEWEST];
 
     /// Returns whether the client's table contains both cached fields.
-    pub fn is_warm(&self) -> bool {
+    pub(crate) fn is_warm(&self) -> bool {
         self.cached == CACHED.len() && self.smallest.is_none()
     }
 
     /// Adopts the client's SETTINGS_HEADER_TABLE_SIZE.
-    pub fn resize(&mut self, size: usize) {
+    pub(crate) fn resize(&mut self, size: usize) {
         let size = size.min(TABLE_SIZE);
         if size != self.size {
             self.size = size;
@@ -53,7 +53,7 @@ impl Encoder {
     }
 
     /// Begins a header block. Blocks must be sent in the order in which they were encoded.
-    pub fn begin(&mut self, block: &mut Vec<u8>) {
+    pub(crate) fn begin(&mut self, block: &mut Vec<u8>) {
         if let Some(smallest) = self.smallest.take() {
             integer::put(block, 0x20, 5, smallest);
             if smallest != self.size {
@@ -66,7 +66,7 @@ impl Encoder {
     }
 
     /// Appends `:status`.
-    pub fn status(&mut self, block: &mut Vec<u8>, status: u16) {
+    pub(crate) fn status(&mut self, block: &mut Vec<u8>, status: u16) {
         const FIRST: u8 = 8;
         let known = [200, 204, 206, 304, 400, 404, 500]
             .iter()
@@ -81,7 +81,7 @@ impl Encoder {
     }
 
     /// Appends a field. The name is in lower case.
-    pub fn field(&mut self, block: &mut Vec<u8>, name: &[u8], value: &[u8]) {
+    pub(crate) fn field(&mut self, block: &mut Vec<u8>, name: &[u8], value: &[u8]) {
         let cached = CACHED.iter().position(|cached| *cached == (name, value));
         match cached {
             Some(position) if position < self.cached => {

@@ -76,7 +76,7 @@ impl Code {
 
 /// Appends the decoded text. `None` if the code is invalid: an unassigned code, or padding other than up to seven one
 /// bits.
-pub fn decode(coded: &[u8], text: &mut Vec<u8>) -> Option<()> {
+pub(crate) fn decode(coded: &[u8], text: &mut Vec<u8>) -> Option<()> {
     let mut input = coded.iter();
     // The next bits, from the highest, and their number.
     let (mut bits, mut count) = (0u64, 0u32);

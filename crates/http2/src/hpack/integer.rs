@@ -4,7 +4,7 @@
 const CONTINUATION_BYTES_MAX: usize = 4;
 
 /// Takes an integer whose first byte has a prefix of `bits` bits. `None` if it is incomplete or too large.
-pub fn take(input: &mut &[u8], bits: u32) -> Option<usize> {
+pub(crate) fn take(input: &mut &[u8], bits: u32) -> Option<usize> {
     let (first, mut rest) = input.split_first()?;
     let max = (1usize << bits) - 1;
     let mut value = usize::from(*first) & max;

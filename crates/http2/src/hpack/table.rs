@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 /// Entries of the static table. Their indices begin at 1.
 #[rustfmt::skip]
-pub const STATIC: [(Known, &str, &str); 61] = [
+pub(crate) const STATIC: [(Known, &str, &str); 61] = [
     (Known::Authority, ":authority", ""),
     (Known::Method, ":method", "GET"),
     (Known::Method, ":method", "POST"),
@@ -71,15 +71,15 @@ pub const STATIC: [(Known, &str, &str); 61] = [
 
 /// A field in a table.
 #[derive(Clone, Copy)]
-pub struct Field<'a> {
-    pub known: Known,
-    pub name: &'a [u8],
-    pub value: &'a [u8],
+pub(crate) struct Field<'a> {
+    pub(crate) known: Known,
+    pub(crate) name: &'a [u8],
+    pub(crate) value: &'a [u8],
 }
 
 /// Fields that the client has sent before. Holds at most [`TABLE_SIZE`] bytes, counted as in the RFC.
 #[derive(Default)]
-pub struct DynamicTable {
+pub(crate) struct DynamicTable {
     /// Names and values of the entries, in the order in which they were added.
     text: Vec<u8>,
     entries: VecDeque<Entry>,
@@ -104,12 +104,12 @@ impl Entry {
 
 impl DynamicTable {
     /// Returns a number that changes with every change of the table.
-    pub fn version(&self) -> u64 {
+    pub(crate) fn version(&self) -> u64 {
         self.version
     }
 
     /// Returns the field with an index of either table.
-    pub fn get(&self, index: usize) -> Option<Field<'_>> {
+    pub(crate) fn get(&self, index: usize) -> Option<Field<'_>> {
         let index = index.checked_sub(1)?;
         if let Some((known, name, value)) = STATIC.get(index) {
             return Some(Field {
@@ -132,7 +132,7 @@ impl DynamicTable {
     }
 
     /// Adds a field as the newest entry, and evicts old ones to make room.
-    pub fn insert(&mut self, field: Field<'_>) {
+    pub(crate) fn insert(&mut self, field: Field<'_>) {
         self.version += 1;
         let text_len = field.name.len() + field.value.len();
         let size = text_len + ENTRY_OVERHEAD;
@@ -157,7 +157,7 @@ impl DynamicTable {
     }
 
     /// Changes the limit. Fails if the client chooses more than the server has offered.
-    pub fn resize(&mut self, size_max: usize) -> Option<()> {
+    pub(crate) fn resize(&mut self, size_max: usize) -> Option<()> {
         self.reduction = TABLE_SIZE.checked_sub(size_max)?;
         self.version += 1;
         self.evict(size_max);

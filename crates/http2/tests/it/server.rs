@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 /// Responses are sent in chunks of this length.
 const CHUNK_LEN: usize = 5000;
 
-pub struct Server {
+pub(crate) struct Server {
     connection: Connection,
     requests: HashMap<StreamId, Vec<u8>>,
     responses: HashMap<StreamId, VecDeque<Bytes>>,
@@ -18,7 +18,7 @@ pub struct Server {
 
 impl Server {
     /// Serves a connection until the client closes it.
-    pub async fn run(options: Options, io: DuplexStream) -> Result<(), http2::Error> {
+    pub(crate) async fn run(options: Options, io: DuplexStream) -> Result<(), http2::Error> {
         let mut server = Server {
             connection: Connection::new(&options),
             requests: HashMap::new(),

@@ -26,9 +26,7 @@ mod writer;
 mod yaml;
 
 #[cfg(target_os = "linux")]
-#[doc(hidden)]
 pub use isolation::{ParserLimits, enable_import_previews, parser_bytes};
-#[doc(hidden)]
 pub use {
     bugs::ImportBug,
     contents::Contents,

@@ -16,11 +16,11 @@ const FRAMING_BYTES: usize = 56;
 
 /// A write that is not sent yet.
 pub(crate) struct Write {
-    pub action: Action,
-    pub key: Bytes,
+    pub(crate) action: Action,
+    pub(crate) key: Bytes,
     /// Revision of the version that was compared, 0 for a missing key.
-    pub modified: i64,
-    pub value: Bytes,
+    pub(crate) modified: i64,
+    pub(crate) value: Bytes,
 }
 
 /// Returns the size of a write and its condition in a transaction.
@@ -30,8 +30,8 @@ pub(crate) fn write_bytes(key: &[u8], value: &[u8]) -> usize {
 
 /// Collects writes, and reports each one after the cluster has confirmed or refused it. Its transactions are one change.
 pub(crate) struct Batcher<'a> {
-    pub cluster: &'a mut dyn Cluster,
-    pub report: &'a mut dyn FnMut(Action, &[u8]),
+    pub(crate) cluster: &'a mut dyn Cluster,
+    pub(crate) report: &'a mut dyn FnMut(Action, &[u8]),
     /// The revisions that it has made so far.
     revisions: &'a mut Revisions,
     message: &'a str,

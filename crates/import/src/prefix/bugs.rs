@@ -24,7 +24,6 @@ support::seeded_bugs::declare! {
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of plans must find.
-    #[doc(hidden)]
     pub enum PlanBug {
         /// A key that had a lease is written again.
         RevivesLock,
@@ -61,7 +60,6 @@ support::seeded_bugs::declare! {
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of undo must find.
-    #[doc(hidden)]
     pub enum UndoBug {
         /// The writes of others between two transactions of a change are undone too.
         IncludesOthers,

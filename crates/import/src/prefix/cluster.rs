@@ -16,13 +16,11 @@ pub trait Cluster {
     fn has_lease(&mut self, id: i64) -> Result<bool, CallError>;
 
     /// Returns the space that the cluster's quota leaves, if it has one and tells it.
-    #[doc(hidden)]
     fn free_bytes(&mut self) -> Option<u64> {
         None
     }
 
     /// Returns whether it is certain that the user may write any key.
-    #[doc(hidden)]
     fn permits_everything(&mut self) -> bool {
         false
     }
@@ -100,7 +98,7 @@ pub fn free_bytes(status: &StatusResponse) -> Option<u64> {
 }
 
 /// Returns the cluster's current revision. Needs only the permission to read the first key of `range`.
-pub fn revision(cluster: &mut dyn Cluster, range: &model::KeyRange) -> Result<i64, Error> {
+pub(crate) fn revision(cluster: &mut dyn Cluster, range: &model::KeyRange) -> Result<i64, Error> {
     let request = RangeRequest {
         key: range.start().clone(),
         count_only: true,

@@ -30,21 +30,21 @@ mod temp_files;
 mod undo;
 
 pub use bugs::PrefixBug;
+pub(crate) use cluster::revision;
 pub use cluster::{CallError, Cluster, Error};
 pub use compare::{Action, Policy};
 pub use copy::run;
+pub(crate) use quote::quote;
 pub use revisions::Revisions;
-#[doc(hidden)]
 pub use {
     bugs::{PlanBug, UndoBug},
-    cluster::{RunError, call_error, free_bytes, revision},
+    cluster::{RunError, call_error, free_bytes},
     copy::run_sorted,
     mvcc::Kv,
     neighbours::Neighbours,
     pages::Pages,
     plan::{Difference, Plan, Scope},
     preview::{PREVIEW_BYTES_MAX, PreviewLimits, RollbackError, WORKING_BYTES, preview_rollback},
-    quote::quote,
     rehearsal::rehearsed,
     sort::{Sorted, Sorter, new_kv},
     temp_files::TempFiles,

@@ -10,7 +10,7 @@ fn split(bytes: &[u8]) -> (&[u8], &'static str) {
 }
 
 /// Returns the beginning of a name as text in quotes.
-pub fn quote(name: &[u8]) -> String {
+pub(crate) fn quote(name: &[u8]) -> String {
     let (start, more) = split(name);
     format!("{:?}{more}", String::from_utf8_lossy(start))
 }

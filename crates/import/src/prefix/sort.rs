@@ -41,7 +41,7 @@ impl Sorter {
     }
 
     /// Like [`Sorter::new`], with another source for the file.
-    pub fn with_files(files: TempFiles) -> Sorter {
+    pub(crate) fn with_files(files: TempFiles) -> Sorter {
         Sorter::with_buffer(files, BUFFER_BYTES)
     }
 

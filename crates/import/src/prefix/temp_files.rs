@@ -23,13 +23,13 @@ impl TempFiles {
 
     /// Creates all files at once, for a process that is about to lose the right to do so. A failure is only reported
     /// when its file is needed.
-    pub fn opened(dir: &Path, count: usize) -> TempFiles {
+    pub(crate) fn opened(dir: &Path, count: usize) -> TempFiles {
         let files = (0..count).map(|_| tempfile::tempfile_in(dir)).collect();
         TempFiles(Source::Opened(Arc::new(Mutex::new(files))))
     }
 
     /// Returns an empty file.
-    pub fn create(&self) -> io::Result<File> {
+    pub(crate) fn create(&self) -> io::Result<File> {
         match &self.0 {
             Source::Directory(dir) => tempfile::tempfile_in(dir),
             Source::Opened(files) => {

@@ -13,7 +13,7 @@ const EXPIRY_WARNING_DAYS: i64 = 14;
 /// Holds every flight of a handshake, so that neither side waits for the other to read.
 const PIPE_BYTES: usize = 1 << 20;
 
-pub fn check(config: &Config, report: &mut Report) {
+pub(crate) fn check(config: &Config, report: &mut Report) {
     let (client, peer) = (&config.security.client.tls, &config.security.peer.tls);
     let client_urls = [
         &config.listen_client,

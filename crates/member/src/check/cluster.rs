@@ -14,7 +14,7 @@ use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub fn check(config: &Config, report: &mut Report) -> anyhow::Result<()> {
+pub(crate) fn check(config: &Config, report: &mut Report) -> anyhow::Result<()> {
     if config.security.peer.auto {
         report.line(
             "note",

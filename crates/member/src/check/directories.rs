@@ -9,7 +9,7 @@ use support::member_dir;
 use telemetry::logging::Output;
 
 /// Returns whether the data directory has a member.
-pub fn check(config: &Config, report: &mut Report) -> bool {
+pub(crate) fn check(config: &Config, report: &mut Report) -> bool {
     let logs = config.log.outputs.iter().filter_map(|output| match output {
         Output::File(path) => Some(("--log-outputs", path, config.log.rotation.is_some())),
         Output::Stderr | Output::Stdout => None,

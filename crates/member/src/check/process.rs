@@ -10,15 +10,15 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// A running member.
-pub struct Process {
-    pub args: Vec<String>,
-    pub environment: Vec<(OsString, OsString)>,
+pub(crate) struct Process {
+    pub(crate) args: Vec<String>,
+    pub(crate) environment: Vec<(OsString, OsString)>,
     /// It has the network namespace of this process.
-    pub shares_network: bool,
+    pub(crate) shares_network: bool,
 }
 
 /// Returns the process that `--pid` names, and whether `--strict-config` is given too.
-pub fn requested(args: &[String]) -> anyhow::Result<Option<(u32, bool)>> {
+pub(crate) fn requested(args: &[String]) -> anyhow::Result<Option<(u32, bool)>> {
     let others = args.iter().filter(|arg| *arg != "--strict-config");
     let words: Vec<&str> = others.flat_map(|arg| arg.splitn(2, '=')).collect();
     match words[..] {
@@ -35,7 +35,7 @@ pub fn requested(args: &[String]) -> anyhow::Result<Option<(u32, bool)>> {
 
 /// Reads the settings of a process, and moves this process to its root and working directory. Paths then mean the same
 /// in both, including absolute symbolic links inside a container.
-pub fn enter(pid: u32, report: &mut Report) -> anyhow::Result<Process> {
+pub(crate) fn enter(pid: u32, report: &mut Report) -> anyhow::Result<Process> {
     let dir = PathBuf::from(format!("/proc/{pid}"));
     ensure!(dir.exists(), "there is no process {pid}");
     let denied =

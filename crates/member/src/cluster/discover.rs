@@ -12,18 +12,18 @@ use state_machine::membership::{Cluster, InitialCluster};
 pub use config::discover::{RegistryOptions, Source};
 
 /// Initial members of a new cluster.
-pub struct InitialMembers {
+pub(crate) struct InitialMembers {
     /// Names and peer URLs.
-    pub members: InitialCluster,
+    pub(crate) members: InitialCluster,
     /// Distinguishes clusters with the same URLs: the discovery token, if there is one.
-    pub token: String,
+    pub(crate) token: String,
     /// Peer URLs that this member must advertise to match its entry; `None` if they were already checked.
-    pub advertised: Option<Vec<String>>,
+    pub(crate) advertised: Option<Vec<String>>,
 }
 
 impl InitialMembers {
     /// Returns the cluster of these members, and the ID of the one with this name.
-    pub fn cluster(&self, name: &str) -> anyhow::Result<(Cluster, MemberId)> {
+    pub(crate) fn cluster(&self, name: &str) -> anyhow::Result<(Cluster, MemberId)> {
         self.members.verify(name, self.advertised.as_deref())?;
         let cluster = Cluster::bootstrap(&self.members, &self.token)?;
         let own = cluster
@@ -35,7 +35,7 @@ impl InitialMembers {
 }
 
 /// Determines the initial members. Waits until all of them have registered, if a discovery service is used.
-pub async fn first_members(config: &Config) -> anyhow::Result<InitialMembers> {
+pub(crate) async fn first_members(config: &Config) -> anyhow::Result<InitialMembers> {
     let advertised = texts(&config.advertise_peer);
     match &config.discovery {
         Source::Flag => {

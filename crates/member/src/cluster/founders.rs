@@ -12,7 +12,7 @@ use tokio::time::timeout;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the names of the other initial members that may belong to an existing cluster: all that do not say otherwise.
-pub async fn possible_members(config: &Config) -> anyhow::Result<Vec<String>> {
+pub(crate) async fn possible_members(config: &Config) -> anyhow::Result<Vec<String>> {
     let prober = Prober::new(listeners::connector(config)?, Default::default());
     let mut others = InitialCluster::parse(&config.initial_cluster)?.members;
     others.remove(&config.name);

@@ -19,7 +19,7 @@ fn path(config: &Config) -> PathBuf {
 }
 
 /// Gives the node the stored quota. Its replay of the log could otherwise raise an alarm.
-pub fn load(config: &Config, options: &mut node::Options) {
+pub(crate) fn load(config: &Config, options: &mut node::Options) {
     if config.has_own_quota {
         return;
     }
@@ -36,7 +36,7 @@ pub fn load(config: &Config, options: &mut node::Options) {
 }
 
 /// Follows the quota of the voters until this member votes itself.
-pub async fn follow(config: Config, node: Handle) {
+pub(crate) async fn follow(config: Config, node: Handle) {
     if config.has_own_quota || !config.node.is_replica {
         return;
     }

@@ -14,7 +14,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Asks each member once for each connection, because it changes its engine only with a restart. The answer of a member
 /// that is down remains valid. Ends with the node.
-pub async fn follow(node: WeakHandle, peers: Peers) {
+pub(crate) async fn follow(node: WeakHandle, peers: Peers) {
     let mut answers: BTreeMap<MemberId, (Instant, u64)> = BTreeMap::new();
     let mut connections = peers.connections();
     loop {

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tracing::{error, info, warn};
 
 /// The feature gate.
-pub const GATE: &str = "MixedCluster";
+pub(crate) const GATE: &str = "MixedCluster";
 
 /// Timeout for asking a member for its version.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ const COMPARE_INTERVAL: Duration = Duration::from_secs(60);
 type Etcds = BTreeMap<Version, usize>;
 
 /// Checks the running members before etcd's data is imported: they must run a supported version, and agree on the voters.
-pub async fn check_before_import(
+pub(crate) async fn check_before_import(
     config: &Config,
     known: &KnownMembers,
     connector: &dyn Connector,
@@ -58,7 +58,7 @@ pub async fn check_before_import(
 
 /// Checks the programs of a cluster that this member is about to join. The member at `url` must respond. Returns the oldest
 /// version of etcd, or the reason not to join.
-pub async fn check_before_join(
+pub(crate) async fn check_before_join(
     config: &Config,
     url: &str,
     members: impl Iterator<Item = Vec<String>>,
@@ -81,7 +81,7 @@ fn etcd_version(versions: &peer::Versions) -> Option<Version> {
 }
 
 /// Checks all other members known to the node. Completes when they are acceptable.
-pub async fn check_members(
+pub(crate) async fn check_members(
     config: &Config,
     node: &Handle,
     bootstrap: &Bootstrap,
@@ -107,7 +107,7 @@ pub async fn check_members(
 
 /// Completes with an error when this member's data differs from that of a majority, while other members run etcd. Without
 /// this, a difference between the two programs would only show when the wrong one is read.
-pub async fn compare_data(node: &Handle, peers: &Peers) -> anyhow::Error {
+pub(crate) async fn compare_data(node: &Handle, peers: &Peers) -> anyhow::Error {
     let mut comparison = DataComparison::default();
     loop {
         tokio::time::sleep(COMPARE_INTERVAL).await;
@@ -127,7 +127,7 @@ pub async fn compare_data(node: &Handle, peers: &Peers) -> anyhow::Error {
 
 /// Lets a replica that a tool has promoted campaign last, and hand leadership back, beside etcd. `priority` is its
 /// usual one. A leader that an operator has chosen ignores priorities.
-pub async fn leave_leadership_to_etcd(node: Handle, peers: Peers, priority: u16) {
+pub(crate) async fn leave_leadership_to_etcd(node: Handle, peers: Peers, priority: u16) {
     let mut was_guest = false;
     loop {
         tokio::time::sleep(node.election_timeout() / 2).await;

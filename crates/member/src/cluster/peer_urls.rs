@@ -11,11 +11,11 @@ const ATTEMPTS: u32 = 30;
 
 /// The addresses of some URLs.
 #[derive(Default)]
-pub struct Resolved(BTreeMap<String, (bool, Vec<SocketAddr>)>);
+pub(crate) struct Resolved(BTreeMap<String, (bool, Vec<SocketAddr>)>);
 
 impl Resolved {
     /// Resolves the URLs that only one of the lists has. Waits for names that do not exist yet.
-    pub async fn differences(ours: &[String], theirs: &[String]) -> Resolved {
+    pub(crate) async fn differences(ours: &[String], theirs: &[String]) -> Resolved {
         let only = |a: &[String], b: &[String]| -> Vec<String> {
             a.iter().filter(|url| !b.contains(url)).cloned().collect()
         };
@@ -38,7 +38,7 @@ impl Resolved {
     }
 
     /// Returns one spelling for all URLs with the same scheme and a common address.
-    pub fn canonical(&self, url: &str) -> String {
+    pub(crate) fn canonical(&self, url: &str) -> String {
         let Some((is_tls, addresses)) = self.0.get(url) else {
             return url.to_owned();
         };
@@ -50,7 +50,7 @@ impl Resolved {
 }
 
 /// Returns `listed` if these URLs equal the advertised ones, and otherwise `advertised`.
-pub async fn spell_as(advertised: Vec<String>, listed: &[String]) -> Vec<String> {
+pub(crate) async fn spell_as(advertised: Vec<String>, listed: &[String]) -> Vec<String> {
     let resolved = Resolved::differences(&advertised, listed).await;
     let canonical = |urls: &[String]| {
         let mut urls: Vec<String> = urls.iter().map(|url| resolved.canonical(url)).collect();

@@ -16,7 +16,7 @@ const UNREADABLE: &str =
 const OLD_ETCD: &str = "before 3.7, etcd's members diverge after a writing transaction with a rejected read; see docs/etcd/migrate.md#clusters-with-etcd-members";
 
 #[derive(Debug)]
-pub enum Finding {
+pub(crate) enum Finding {
     Fits(String),
     /// A condition that cannot be checked.
     Note(&'static str),
@@ -25,16 +25,20 @@ pub enum Finding {
     Obstacle(String),
 }
 
-pub struct Preflight {
-    pub findings: Vec<Finding>,
+pub(crate) struct Preflight {
+    pub(crate) findings: Vec<Finding>,
     /// The client ports of the voters.
-    pub voters: rpc_client::Options,
+    pub(crate) voters: rpc_client::Options,
     /// Whether an operator has added this member already.
-    pub is_awaited: bool,
+    pub(crate) is_awaited: bool,
 }
 
 /// Examines the cluster of the member at the peer URL `url`. Fails if that does not respond.
-pub async fn run(config: &Config, url: &str, connector: &dyn Connector) -> Result<Preflight, peer::Error> {
+pub(crate) async fn run(
+    config: &Config,
+    url: &str,
+    connector: &dyn Connector,
+) -> Result<Preflight, peer::Error> {
     let own_urls = texts(&config.advertise_peer);
     let members = peer::members_of(connector, url).await?.members.into_iter();
     let (own, others): (Vec<Member>, Vec<Member>) =

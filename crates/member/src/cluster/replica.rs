@@ -18,7 +18,7 @@ use tracing::{info, warn};
 
 /// The attempts of one start to add this member.
 #[derive(Default)]
-pub struct Enrollment {
+pub(crate) struct Enrollment {
     is_checked: bool,
     added: Option<Added>,
 }
@@ -30,7 +30,7 @@ struct Added {
 
 impl Enrollment {
     /// Compares the settings with the cluster, and then asks the voters to add this member as a learner.
-    pub async fn add(
+    pub(crate) async fn add(
         &mut self,
         config: &Config,
         replica: &NewReplica,
@@ -70,7 +70,7 @@ impl Enrollment {
     }
 
     /// Removes the member that this start has added. Call only if its node has never received an entry.
-    pub async fn withdraw(self, config: &Config) {
+    pub(crate) async fn withdraw(self, config: &Config) {
         let Some(Added { id, client_urls }) = self.added else {
             return;
         };
@@ -89,7 +89,7 @@ impl Enrollment {
 }
 
 /// Returns the advice for a replica that cannot add itself.
-pub fn by_hand(config: &Config) -> String {
+pub(crate) fn by_hand(config: &Config) -> String {
     let urls = texts(&config.advertise_peer).join(",");
     format!(
         "add it with `quoratectl member add {} --learner --peer-urls {urls}`",
@@ -134,7 +134,7 @@ async fn request(config: &Config, replica: &NewReplica) -> rpc_client::Result<Op
 }
 
 /// Returns the options with which this member calls the client ports of the voters.
-pub fn client_options(config: &Config, endpoints: Vec<String>) -> Options {
+pub(crate) fn client_options(config: &Config, endpoints: Vec<String>) -> Options {
     let has_tls = |url: &String| url.starts_with("https:") || url.starts_with("unixs:");
     Options {
         tls: endpoints.iter().any(has_tls).then(|| tls(config)),

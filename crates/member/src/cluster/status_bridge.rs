@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 /// Connects the gateway's console with the peer transport.
 pub(crate) struct StatusBridge {
-    pub peers: Peers,
+    pub(crate) peers: Peers,
     /// What this member reports to the others.
-    pub reports: Arc<Reports>,
+    pub(crate) reports: Arc<Reports>,
 }
 
 impl StatusExchange for StatusBridge {

@@ -5,14 +5,14 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct VoterSpace {
+pub(crate) struct VoterSpace {
     /// `None` for no limit.
-    pub quota: Option<u64>,
-    pub in_use: u64,
+    pub(crate) quota: Option<u64>,
+    pub(crate) in_use: u64,
 }
 
 /// Returns the space of the voter with the smallest quota, among those that respond at the endpoints.
-pub async fn read(voters: &rpc_client::Options) -> Option<VoterSpace> {
+pub(crate) async fn read(voters: &rpc_client::Options) -> Option<VoterSpace> {
     let asked = voters.endpoints.iter().map(|url| async move {
         parse(
             &tokio::time::timeout(TIMEOUT, rpc_client::metrics(url, voters))

@@ -19,7 +19,6 @@ use storage_engines::Engines;
 use variables::{AWAITED_VOTERS, CONVERT_STORE, is_on, optional};
 
 /// Runs the command; `args` are the arguments after `container`.
-#[doc(hidden)]
 pub fn run(args: &[String], engines: Engines) -> ExitCode {
     let result = match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         Some(("chart", args)) => return chart::run(args, engines),
@@ -43,7 +42,6 @@ pub fn run(args: &[String], engines: Engines) -> ExitCode {
 }
 
 /// Checks the volumes and converts the member's data before its start, or keeps it from founding, if the environment asks for that.
-#[doc(hidden)]
 pub fn prepare(config: &mut Config) -> Result<(), String> {
     for warning in config.check_volumes().map_err(|error| error.0)? {
         tracing::warn!("{warning}");

@@ -16,14 +16,14 @@ use tokio::sync::oneshot;
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Continuous backup, before the node runs.
-pub struct ContinuousBackup {
+pub(crate) struct ContinuousBackup {
     settings: Backup,
     key: Option<Key>,
     archive: Arc<Archive>,
 }
 
 /// A running uploader.
-pub struct RunningBackup {
+pub(crate) struct RunningBackup {
     stop: oneshot::Sender<()>,
     abort: oneshot::Sender<()>,
     finished: BoxFuture<'static, ()>,
@@ -31,7 +31,7 @@ pub struct RunningBackup {
 
 impl ContinuousBackup {
     /// Reads the encryption key and registers the metrics. Sends no request to the destination.
-    pub fn new(settings: &Backup, registry: &Registry) -> anyhow::Result<ContinuousBackup> {
+    pub(crate) fn new(settings: &Backup, registry: &Registry) -> anyhow::Result<ContinuousBackup> {
         let key = settings.key_file.as_deref().map(Key::read).transpose()?;
         Ok(ContinuousBackup {
             settings: settings.clone(),
@@ -41,12 +41,12 @@ impl ContinuousBackup {
     }
 
     /// Returns the receiver of the applied log.
-    pub fn log_archive(&self) -> Arc<dyn node::LogArchive> {
+    pub(crate) fn log_archive(&self) -> Arc<dyn node::LogArchive> {
         log_archive(self.archive.clone())
     }
 
     /// Returns the marks of promotions in the destination.
-    pub fn promotion_marks(&self) -> Arc<dyn startup::PromotionMarks> {
+    pub(crate) fn promotion_marks(&self) -> Arc<dyn startup::PromotionMarks> {
         let location = self.settings.location.clone();
         Arc::new(DestinationMarks::new(
             Arc::new(move || location.open()),
@@ -55,7 +55,7 @@ impl ContinuousBackup {
     }
 
     /// Starts the uploads.
-    pub fn start(self, node: Handle) -> RunningBackup {
+    pub(crate) fn start(self, node: Handle) -> RunningBackup {
         let Backup {
             location,
             interval,
@@ -93,13 +93,13 @@ impl ContinuousBackup {
 
 impl RunningBackup {
     /// Ends the uploads at once.
-    pub async fn abort(self) {
+    pub(crate) async fn abort(self) {
         let _ = self.abort.send(());
         self.finished.await;
     }
 
     /// Uploads the last entries. Call it after the node has stopped.
-    pub async fn stop(self) {
+    pub(crate) async fn stop(self) {
         let _ = self.stop.send(());
         if tokio::time::timeout(STOP_TIMEOUT, self.finished).await.is_err() {
             tracing::warn!(
@@ -120,13 +120,13 @@ fn open(settings: Option<Backup>) -> anyhow::Result<(Reader, Location)> {
 }
 
 /// Returns the members in the newest state of the backup. Blocks.
-pub fn members(settings: Option<Backup>) -> anyhow::Result<Vec<state_machine::membership::Member>> {
+pub(crate) fn members(settings: Option<Backup>) -> anyhow::Result<Vec<state_machine::membership::Member>> {
     let (reader, _) = open(settings)?;
     backup::bootstrap::backup_members(&reader).map_err(|error| anyhow::anyhow!("{error}"))
 }
 
 /// Restores that state into `staging`. Blocks.
-pub fn stage(
+pub(crate) fn stage(
     settings: Option<Backup>,
     open_store: &node::StoreOpener,
     staging: &Staging,

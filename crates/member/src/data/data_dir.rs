@@ -12,7 +12,7 @@ use support::member_dir;
 
 /// Creates missing directories, readable only for their owner, and checks that this process can write to them. Without
 /// the check, the first error would come from a lower layer, without any advice.
-pub fn prepare(config: &Config) -> anyhow::Result<()> {
+pub(crate) fn prepare(config: &Config) -> anyhow::Result<()> {
     for (flag, dir) in [
         ("--data-dir", Some(&config.data_dir)),
         ("--wal-dir", config.wal_dir.as_ref()),
@@ -90,7 +90,7 @@ fn inaccessible(path: &Path) -> Vec<String> {
 }
 
 /// Adds advice to an error that was caused by a full disk, or by the files of another user.
-pub fn explain(error: anyhow::Error, config: &Config) -> anyhow::Error {
+pub(crate) fn explain(error: anyhow::Error, config: &Config) -> anyhow::Error {
     let cause = super::repairs::cause(&error);
     if cause == Some(Cause::PermissionDenied) {
         for dir in [&member_dir::path(&config.data_dir)]

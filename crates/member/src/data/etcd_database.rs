@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 /// Returns the contents of a database file.
-pub fn backup_source(source: &node::SnapshotSource) -> snapshot::Source<'_> {
+pub(crate) fn backup_source(source: &node::SnapshotSource) -> snapshot::Source<'_> {
     snapshot::Source {
         view: &source.view,
         applied: source.applied,
@@ -19,7 +19,7 @@ pub fn backup_source(source: &node::SnapshotSource) -> snapshot::Source<'_> {
 }
 
 /// Converts snapshots from and for members that run etcd.
-pub struct Converter {
+pub(crate) struct Converter {
     open_store: StoreOpener,
     /// The node is created with its transport, and therefore later.
     node: Arc<OnceLock<WeakHandle>>,
@@ -27,7 +27,7 @@ pub struct Converter {
 
 impl Converter {
     /// Creates a converter. It can export after the node was set.
-    pub fn new(open_store: StoreOpener, node: Arc<OnceLock<WeakHandle>>) -> Converter {
+    pub(crate) fn new(open_store: StoreOpener, node: Arc<OnceLock<WeakHandle>>) -> Converter {
         Converter { open_store, node }
     }
 }

@@ -10,7 +10,7 @@ use std::fmt;
 
 /// The error of a member that has stopped because of damage.
 #[derive(Debug)]
-pub struct Corrupt(pub Damage);
+pub(crate) struct Corrupt(pub Damage);
 
 impl fmt::Display for Corrupt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -46,7 +46,7 @@ pub(crate) fn cause(error: &anyhow::Error) -> Option<Cause> {
 }
 
 /// Adds the metrics about earlier repairs. They come from the data directory, so they outlast restarts.
-pub fn register_metrics(config: &Config, registry: &Registry) -> anyhow::Result<()> {
+pub(crate) fn register_metrics(config: &Config, registry: &Registry) -> anyhow::Result<()> {
     let repairs = IntCounter::new(
         "quorate_repairs_total",
         "Completed repairs of this data directory.",

@@ -10,7 +10,7 @@ use std::time::SystemTime;
 const ROOT: &str = "root";
 
 /// Sets the requested password, if any. Call once the member has a quorum.
-pub async fn reset(data_dir: PathBuf, node: &Handle) {
+pub(crate) async fn reset(data_dir: PathBuf, node: &Handle) {
     if let Err(error) = try_reset(data_dir, node).await {
         tracing::error!(%error, "failed to reset the password of root; run `quorateutl passwd` again");
     }

@@ -8,7 +8,7 @@ use storage_engines::OpenOptions;
 
 /// Returns an opener for the configured engine, which keeps at most `open_files_max` files open. Fails early if this
 /// build does not contain the engine.
-pub fn opener(config: &Config, open_files_max: u16) -> anyhow::Result<StoreOpener> {
+pub(crate) fn opener(config: &Config, open_files_max: u16) -> anyhow::Result<StoreOpener> {
     let engine = config.engine;
     if let Some(missing) = engine.missing() {
         anyhow::bail!(
@@ -31,14 +31,14 @@ fn other_engine(config: &Config) -> Option<String> {
 }
 
 /// Returns the engine of the store and the configured one, if a conversion would let this build start.
-pub fn pending_conversion(config: &Config) -> Option<(&'static str, &'static str)> {
+pub(crate) fn pending_conversion(config: &Config) -> Option<(&'static str, &'static str)> {
     let (found, wanted) = (config.engines.find(&other_engine(config)?)?, config.engine);
     (found.is_durable() && wanted.is_durable() && wanted.missing().is_none())
         .then_some((found.name(), wanted.name()))
 }
 
 /// Rejects a data directory whose store has another engine than the configured one.
-pub fn check_engine(config: &Config) -> anyhow::Result<()> {
+pub(crate) fn check_engine(config: &Config) -> anyhow::Result<()> {
     let Some(found) = other_engine(config) else {
         return Ok(());
     };
@@ -81,7 +81,7 @@ pub(crate) fn free_bytes(config: &Config) -> impl Fn() -> Option<u64> + use<> {
 }
 
 /// Returns the size of the row cache, which is as much as the engine gives up of its own memory.
-pub fn row_cache_bytes(config: &Config) -> usize {
+pub(crate) fn row_cache_bytes(config: &Config) -> usize {
     config.engine.reservable_bytes(memory_bytes(config))
 }
 

@@ -7,43 +7,43 @@ use std::sync::Arc;
 
 const MISSING: &str = "--backup-destination needs the feature `continuous-backup` of the crate `member`";
 
-pub enum ContinuousBackup {}
+pub(crate) enum ContinuousBackup {}
 
-pub enum RunningBackup {}
+pub(crate) enum RunningBackup {}
 
 impl ContinuousBackup {
-    pub fn new(_: &Backup, _: &prometheus::Registry) -> Result<ContinuousBackup> {
+    pub(crate) fn new(_: &Backup, _: &prometheus::Registry) -> Result<ContinuousBackup> {
         bail!(MISSING)
     }
 
-    pub fn log_archive(&self) -> Arc<dyn node::LogArchive> {
+    pub(crate) fn log_archive(&self) -> Arc<dyn node::LogArchive> {
         match *self {}
     }
 
-    pub fn promotion_marks(&self) -> Arc<dyn startup::PromotionMarks> {
+    pub(crate) fn promotion_marks(&self) -> Arc<dyn startup::PromotionMarks> {
         match *self {}
     }
 
-    pub fn start(self, _: node::Handle) -> RunningBackup {
+    pub(crate) fn start(self, _: node::Handle) -> RunningBackup {
         match self {}
     }
 }
 
 impl RunningBackup {
-    pub async fn abort(self) {
+    pub(crate) async fn abort(self) {
         match self {}
     }
 
-    pub async fn stop(self) {
+    pub(crate) async fn stop(self) {
         match self {}
     }
 }
 
-pub fn members(_: Option<Backup>) -> Result<Vec<state_machine::membership::Member>> {
+pub(crate) fn members(_: Option<Backup>) -> Result<Vec<state_machine::membership::Member>> {
     bail!(MISSING)
 }
 
-pub fn stage(
+pub(crate) fn stage(
     _: Option<Backup>,
     _: &node::StoreOpener,
     _: &Staging,

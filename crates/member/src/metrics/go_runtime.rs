@@ -62,7 +62,7 @@ impl Process {
 }
 
 /// Reads all of these metrics.
-pub fn read() -> prometheus::Result<Readings> {
+pub(crate) fn read() -> prometheus::Result<Readings> {
     let (process, mut readings) = (Process::now(), Readings::new());
     let mut add = |names: &[&str], value: u64, help: &str| {
         for name in names {

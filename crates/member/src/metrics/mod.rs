@@ -55,7 +55,7 @@ fn dropped_log_lines() -> prometheus::Result<Readings> {
 }
 
 /// Creates the registry with the process metrics and constant metrics.
-pub fn registry(config: &Config) -> prometheus::Result<Registry> {
+pub(crate) fn registry(config: &Config) -> prometheus::Result<Registry> {
     let registry = process_registry()?;
 
     let sides = [&config.security.client.tls, &config.security.peer.tls];

@@ -4,17 +4,17 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 
 /// Metrics with their present values.
-pub type Readings = Vec<Box<dyn Collector>>;
+pub(crate) type Readings = Vec<Box<dyn Collector>>;
 
 /// Collector that creates its metrics again for each scrape, because scrapes can overlap.
-pub struct Scraped {
+pub(crate) struct Scraped {
     read: fn() -> prometheus::Result<Readings>,
     /// Only for their descriptions.
     described: Readings,
 }
 
 impl Scraped {
-    pub fn new(read: fn() -> prometheus::Result<Readings>) -> prometheus::Result<Scraped> {
+    pub(crate) fn new(read: fn() -> prometheus::Result<Readings>) -> prometheus::Result<Scraped> {
         read().map(|described| Scraped { read, described })
     }
 }

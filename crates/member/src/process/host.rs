@@ -4,11 +4,11 @@ use crate::process::occupancy::Occupancy;
 
 /// The program around a member.
 pub(crate) struct Host {
-    pub process: Occupancy,
+    pub(crate) process: Occupancy,
     /// Replaces the storage engine of the settings.
-    pub open_store: Option<node::StoreOpener>,
+    pub(crate) open_store: Option<node::StoreOpener>,
     /// Gets a message when the member serves clients.
-    pub ready: Option<std::sync::mpsc::Sender<()>>,
+    pub(crate) ready: Option<std::sync::mpsc::Sender<()>>,
     /// Outlasts a restart, so that the events of a repair reach the timeline.
     pub(crate) events: model::EventQueue,
 }

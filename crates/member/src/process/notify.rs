@@ -42,7 +42,7 @@ impl ServiceManager {
     }
 
     /// Sets the text that `systemctl status` shows.
-    pub fn status(&self, status: &str) {
+    pub(crate) fn status(&self, status: &str) {
         self.send(&format!("STATUS={status}"));
     }
 
@@ -52,12 +52,12 @@ impl ServiceManager {
     }
 
     /// Reports that the member shuts down.
-    pub fn stopping(&self, status: &str) {
+    pub(crate) fn stopping(&self, status: &str) {
         self.send(&format!("STOPPING=1\nSTATUS={status}"));
     }
 
     /// Keeps systemd's start timeout from expiring until the returned value is dropped.
-    pub fn extend_start(&self) -> PeriodicNotification {
+    pub(crate) fn extend_start(&self) -> PeriodicNotification {
         let message = format!("EXTEND_TIMEOUT_USEC={}", EXTENSION.as_micros());
         self.repeat(message, EXTENSION / 4)
     }
@@ -79,7 +79,7 @@ impl ServiceManager {
     }
 
     /// Notifies systemd's watchdog, if the unit has one, for as long as this member serves reads, as `/livez` checks.
-    pub fn watch(&self, node: node::Handle) -> PeriodicNotification {
+    pub(crate) fn watch(&self, node: node::Handle) -> PeriodicNotification {
         let variable = |name| std::env::var(name).ok();
         let Some(limit) = watchdog(variable("WATCHDOG_USEC"), variable("WATCHDOG_PID")) else {
             return PeriodicNotification(None);
@@ -126,7 +126,7 @@ impl Connection {
 }
 
 /// Task that sends notifications until this value is dropped.
-pub struct PeriodicNotification(Option<AbortHandle>);
+pub(crate) struct PeriodicNotification(Option<AbortHandle>);
 
 impl PeriodicNotification {
     fn spawn(

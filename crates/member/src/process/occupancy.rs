@@ -20,19 +20,19 @@ const SHARED_SEGMENT_BYTES: u64 = 8_000_000;
 
 impl Occupancy {
     /// Returns whether another program is in charge of the member.
-    pub fn is_shared(&self) -> bool {
+    pub(crate) fn is_shared(&self) -> bool {
         matches!(self, Occupancy::Shared { .. })
     }
 
     /// Keeps the raft log small in a member of another program.
-    pub fn adapt_log(&self, options: &mut wal::Options) {
+    pub(crate) fn adapt_log(&self, options: &mut wal::Options) {
         if self.is_shared() {
             options.segment_bytes = SHARED_SEGMENT_BYTES;
         }
     }
 
     /// Completes when a member must stop before it is ready. Signals still have their default action then.
-    pub async fn stopped_early(&mut self) {
+    pub(crate) async fn stopped_early(&mut self) {
         match self {
             Occupancy::Alone => std::future::pending().await,
             // A dropped sender also means stop.

@@ -41,14 +41,14 @@ pub(crate) fn release() -> std::io::Result<()> {
 }
 
 /// Receiver of SIGINT and SIGTERM.
-pub struct Signals {
+pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
 }
 
 impl Signals {
     /// Starts catching the signals. Until the member is ready, ending the process at once is correct.
-    pub fn catch() -> std::io::Result<Signals> {
+    pub(crate) fn catch() -> std::io::Result<Signals> {
         let signals = Signals {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
@@ -58,7 +58,7 @@ impl Signals {
     }
 
     /// Waits for a signal and returns its number.
-    pub async fn next(&mut self) -> i32 {
+    pub(crate) async fn next(&mut self) -> i32 {
         tokio::select! {
             _ = self.interrupt.recv() => SignalKind::interrupt().as_raw_value(),
             _ = self.terminate.recv() => SignalKind::terminate().as_raw_value(),
@@ -67,7 +67,7 @@ impl Signals {
 }
 
 /// Returns the name of a signal for log messages.
-pub fn name(signal: i32) -> &'static str {
+pub(crate) fn name(signal: i32) -> &'static str {
     if signal == SignalKind::interrupt().as_raw_value() {
         "interrupt"
     } else {
@@ -78,7 +78,7 @@ pub fn name(signal: i32) -> &'static str {
 /// Terminates the process with the signal that it received, so that its parent sees a requested stop instead of a
 /// failure; systemd counts exit status 143 as a failure. The init process of a container is not terminated by signals
 /// and exits with success (etcd pkg/osutil/interrupt_unix.go).
-pub fn reraise(signal: i32) -> ExitCode {
+pub(crate) fn reraise(signal: i32) -> ExitCode {
     if std::process::id() == 1 {
         return ExitCode::SUCCESS;
     }

@@ -4,7 +4,6 @@ use procfs::ProcessCGroups;
 use procfs::process::Process;
 use std::path::{Path, PathBuf};
 
-#[doc(hidden)]
 pub use net::socket_memory;
 
 /// Smallest share that clients get, whatever the machine has.
@@ -26,7 +25,6 @@ pub fn available() -> usize {
 }
 
 /// Returns the resident memory without mapped files, which the kernel can drop.
-#[doc(hidden)]
 pub fn anonymous_bytes() -> Option<usize> {
     let pages = Process::myself().ok()?.statm().ok()?;
     usize::try_from(pages.resident.saturating_sub(pages.shared) * procfs::page_size()).ok()

@@ -13,15 +13,15 @@ use tracing::warn;
 
 /// Options for binding.
 #[derive(Clone, Copy, Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// Let several processes bind one port.
-    pub reuse_port: bool,
+    pub(crate) reuse_port: bool,
 }
 
 const BACKLOG: i32 = 1024;
 
 /// Binds the address of a URL. The error names the URL and what to do.
-pub fn bind(address: &Address, options: Options) -> anyhow::Result<Accept> {
+pub(crate) fn bind(address: &Address, options: Options) -> anyhow::Result<Accept> {
     if address.is_unix() {
         return Ok(Accept::Unix(bind_unix(address)?));
     }

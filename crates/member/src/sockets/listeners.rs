@@ -18,9 +18,9 @@ use std::time::SystemTime;
 use tracing::{info, warn};
 
 /// Listening sockets. They are bound before anything else, so that an occupied port fails the start early.
-pub struct Listeners {
+pub(crate) struct Listeners {
     /// Incoming connections from peers.
-    pub peers: Vec<BoxStream<'static, io::Result<IncomingConnection>>>,
+    pub(crate) peers: Vec<BoxStream<'static, io::Result<IncomingConnection>>>,
     /// Client listeners.
     pub(crate) clients: ClientListeners,
 }
@@ -63,7 +63,7 @@ fn bind_all<'a>(
 
 impl Listeners {
     /// Binds all sockets and loads all certificates.
-    pub fn open(config: &Config) -> anyhow::Result<Listeners> {
+    pub(crate) fn open(config: &Config) -> anyhow::Result<Listeners> {
         let options = listen::Options {
             reuse_port: config.reuse_port,
         };
@@ -129,7 +129,7 @@ impl Listeners {
 }
 
 /// Returns the connector to peers. It needs no open port, because a member in repair has none.
-pub fn connector(config: &Config) -> anyhow::Result<Arc<dyn peer::Connector>> {
+pub(crate) fn connector(config: &Config) -> anyhow::Result<Arc<dyn peer::Connector>> {
     Ok(Arc::new(PeerConnector {
         tls: net::tls::Client::new(peer_tls(config)?).context("peer TLS")?,
         local: local_address(config),
@@ -137,7 +137,7 @@ pub fn connector(config: &Config) -> anyhow::Result<Arc<dyn peer::Connector>> {
 }
 
 /// Checks the URLs without listening. With `is_local`, also checks that this machine has their addresses.
-pub fn check(config: &Config, is_local: bool) -> anyhow::Result<()> {
+pub(crate) fn check(config: &Config, is_local: bool) -> anyhow::Result<()> {
     check_overlaps(config)?;
     let mut urls = tcp_urls(config).filter(|_| is_local);
     urls.try_for_each(|(flag, url)| listen::check_local(url).context(flag))

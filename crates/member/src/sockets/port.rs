@@ -5,7 +5,7 @@ use procfs::process::{FDTarget, all_processes};
 
 /// Process that occupies a port.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Holder {
+pub(crate) struct Holder {
     pid: i32,
     name: String,
 }
@@ -18,7 +18,7 @@ impl std::fmt::Display for Holder {
 
 /// Returns the process that listens on a local TCP port. `None` if it belongs to another user and this process does not
 /// run as root.
-pub fn holder(port: u16) -> Option<Holder> {
+pub(crate) fn holder(port: u16) -> Option<Holder> {
     let sockets = [tcp(), tcp6()].into_iter().flatten().flatten();
     let inodes: Vec<u64> = sockets
         .filter(|socket| socket.state == TcpState::Listen && socket.local_address.port() == port)

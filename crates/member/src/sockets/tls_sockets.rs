@@ -27,7 +27,7 @@ const PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
 const ALERT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Performs TLS handshakes with clients.
-pub struct ClientTlsAcceptor(pub net::tls::Server);
+pub(crate) struct ClientTlsAcceptor(pub net::tls::Server);
 
 impl Secure for ClientTlsAcceptor {
     fn handshake(&self, socket: Socket) -> Pin<Box<dyn Future<Output = io::Result<TlsConnection>> + Send>> {
@@ -82,15 +82,15 @@ async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 /// TLS requirements for incoming peer connections.
-pub struct PeerTlsAcceptor {
+pub(crate) struct PeerTlsAcceptor {
     /// Certificates and trusted CAs.
-    pub tls: net::tls::Server,
+    pub(crate) tls: net::tls::Server,
     /// Do not require that a peer's address is named in its certificate.
-    pub skip_san_verification: bool,
+    pub(crate) skip_san_verification: bool,
 }
 
 /// Accepts connections from peers, with TLS if an acceptor is given.
-pub fn accept_peers(
+pub(crate) fn accept_peers(
     accept: Accept,
     tls_acceptor: Option<Arc<PeerTlsAcceptor>>,
 ) -> BoxStream<'static, io::Result<IncomingConnection>> {
@@ -179,11 +179,11 @@ impl Resolver for SystemResolver {
 }
 
 /// Opens connections to peers: plain for `http` and `unix`, with TLS for `https` and `unixs`.
-pub struct PeerConnector {
+pub(crate) struct PeerConnector {
     /// Certificates and trusted CAs.
-    pub tls: net::tls::Client,
+    pub(crate) tls: net::tls::Client,
     /// Local address for connections; `None` lets the system choose.
-    pub local: Option<IpAddr>,
+    pub(crate) local: Option<IpAddr>,
 }
 
 impl Connector for PeerConnector {

@@ -13,7 +13,7 @@ use std::sync::{Arc, Weak};
 const AUTH_FAILURES: &str = "it keeps rejecting the credentials of some clients";
 
 /// Removes the names and addresses, which only administrators may see.
-pub fn redact(health: &mut MemberHealth) {
+pub(crate) fn redact(health: &mut MemberHealth) {
     for finding in health
         .findings
         .iter_mut()

@@ -46,7 +46,7 @@ impl Topic {
 impl Event {
     /// Returns the event as one of this member.
     #[must_use]
-    pub fn at(mut self, member: u64) -> Event {
+    pub(crate) fn at(mut self, member: u64) -> Event {
         self.shown.member = member;
         self
     }

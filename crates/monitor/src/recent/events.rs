@@ -21,7 +21,7 @@ pub struct Events(EventList);
 
 impl Events {
     /// Adds an event, unless it is known already.
-    pub fn record(&mut self, mut event: Event) {
+    pub(crate) fn record(&mut self, mut event: Event) {
         let description = &mut event.shown.description;
         if description.len() > DESCRIPTION_MAX {
             let end = (0..=DESCRIPTION_MAX - '…'.len_utf8()).rfind(|at| description.is_char_boundary(*at));
@@ -46,7 +46,7 @@ impl Events {
     }
 
     /// Adds an event from the status of a member, unless it is known already.
-    pub fn add(&mut self, event: ClusterEvent) {
+    pub(crate) fn add(&mut self, event: ClusterEvent) {
         self.record(Event {
             shown: event,
             topic: Topic::Other,
@@ -54,7 +54,7 @@ impl Events {
     }
 
     /// Adds the events of another list.
-    pub fn merge(&mut self, other: &Events) {
+    pub(crate) fn merge(&mut self, other: &Events) {
         for (shown, topic) in other.iter() {
             let shown = shown.clone();
             self.record(Event { shown, topic });
@@ -67,7 +67,7 @@ impl Events {
     }
 
     /// Returns the events that an audience may see.
-    pub fn visible_to(&self, audience: Audience) -> Vec<ClusterEvent> {
+    pub(crate) fn visible_to(&self, audience: Audience) -> Vec<ClusterEvent> {
         let visible = self.iter().filter(|(_, topic)| topic.is_visible_to(audience));
         visible.map(|(event, _)| event.clone()).collect()
     }

@@ -18,7 +18,7 @@ const REJECTION_OF_0_5: &str = "Rejected a ";
 
 impl Events {
     /// Size that no file of events exceeds.
-    pub const FILE_BYTES_MAX: usize = 256 << 10;
+    pub(crate) const FILE_BYTES_MAX: usize = 256 << 10;
 
     /// Returns the contents of the file.
     pub fn to_file(&self) -> Vec<u8> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// Samples of all members, oldest first.
 #[derive(Default)]
-pub struct MemberSeries {
+pub(crate) struct MemberSeries {
     /// With the time of each round of samples.
     rounds: VecDeque<(i64, Vec<MemberSample>)>,
     /// The counters of the members that responded last time.
@@ -15,7 +15,7 @@ pub struct MemberSeries {
 
 impl MemberSeries {
     /// Adds a sample for each member that has also responded at the last call.
-    pub fn record(&mut self, time_ms: i64, members: &[MemberOverview]) {
+    pub(crate) fn record(&mut self, time_ms: i64, members: &[MemberOverview]) {
         let before = std::mem::take(&mut self.before);
         let mut samples = Vec::new();
         for member in members {
@@ -39,7 +39,7 @@ impl MemberSeries {
     }
 
     /// Returns the samples after a time.
-    pub fn after(&self, time_ms: i64) -> Vec<MemberSample> {
+    pub(crate) fn after(&self, time_ms: i64) -> Vec<MemberSample> {
         let rounds = self.rounds.iter().filter(|round| round.0 > time_ms);
         rounds.flat_map(|(_, samples)| samples.iter().cloned()).collect()
     }

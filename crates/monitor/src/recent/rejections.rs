@@ -26,7 +26,7 @@ impl From<Sender<'_>> for Party {
 
 impl Event {
     /// Returns an event about a client whose credentials were rejected. [`Event::at`] adds the member.
-    pub fn rejected_client(time_ms: i64, sender: Sender<'_>, description: String) -> Event {
+    pub(crate) fn rejected_client(time_ms: i64, sender: Sender<'_>, description: String) -> Event {
         rejection(time_ms, sender.into(), description)
     }
 }

@@ -14,7 +14,7 @@ struct Span {
 
 /// Periods in which this member applied revisions.
 #[derive(Default)]
-pub struct RevisionTimes {
+pub(crate) struct RevisionTimes {
     /// In order of revisions.
     spans: Vec<Span>,
     /// Latest revision, and the last time at which it was the latest.
@@ -23,7 +23,7 @@ pub struct RevisionTimes {
 
 impl RevisionTimes {
     /// Records the latest revision. Call it only while the member is not behind the cluster.
-    pub fn record(&mut self, time_ms: i64, revision: i64) {
+    pub(crate) fn record(&mut self, time_ms: i64, revision: i64) {
         match self.latest.replace((revision, time_ms)) {
             Some((before, _)) if revision < before => self.spans.clear(),
             Some((before, from_ms)) if revision > before => self.spans.push(Span {
@@ -40,8 +40,7 @@ impl RevisionTimes {
     }
 
     /// Returns each span as its first and last revision and its two times, and then the latest record as an empty span.
-    #[doc(hidden)]
-    pub fn save(&self) -> Vec<[i64; 4]> {
+    pub(crate) fn save(&self) -> Vec<[i64; 4]> {
         let spans = self
             .spans
             .iter()
@@ -55,8 +54,7 @@ impl RevisionTimes {
     }
 
     /// Adds what was saved in the same history before a restart. The revisions in between get the whole gap as their period.
-    #[doc(hidden)]
-    pub fn restore(&mut self, saved: &[[i64; 4]]) {
+    pub(crate) fn restore(&mut self, saved: &[[i64; 4]]) {
         let (recent, mut whole) = (self.save(), RevisionTimes::default());
         for [first, last, from_ms, to_ms] in saved.iter().chain(&recent) {
             whole.record(*from_ms, first - 1);
@@ -66,8 +64,7 @@ impl RevisionTimes {
     }
 
     /// Returns when the latest revision was last recorded.
-    #[doc(hidden)]
-    pub fn recorded_ms(&self) -> Option<i64> {
+    pub(crate) fn recorded_ms(&self) -> Option<i64> {
         self.latest.map(|(_, time_ms)| time_ms)
     }
 
@@ -94,7 +91,7 @@ impl RevisionTimes {
     }
 
     /// Returns the time of a revision, and by how much it can be wrong. `now_ms` bounds revisions since the last record.
-    pub fn time(&self, revision: i64, now_ms: i64) -> Option<(i64, i64)> {
+    pub(crate) fn time(&self, revision: i64, now_ms: i64) -> Option<(i64, i64)> {
         let (from_ms, to_ms) = match self.latest? {
             (latest, time_ms) if revision > latest => (time_ms.min(now_ms), now_ms),
             _ => {

@@ -20,7 +20,7 @@ const WRITES: &[&str] = &[
 
 /// Samples, oldest first.
 #[derive(Default)]
-pub struct Series {
+pub(crate) struct Series {
     samples: VecDeque<Sample>,
     /// Uptime and counters of the members that responded last time.
     before: BTreeMap<u64, (i64, Vec<MethodCalls>)>,
@@ -28,7 +28,7 @@ pub struct Series {
 
 impl Series {
     /// Adds a sample with the load since the last call.
-    pub fn record(&mut self, time_ms: i64, members: &[MemberOverview]) {
+    pub(crate) fn record(&mut self, time_ms: i64, members: &[MemberOverview]) {
         let mut sample = Sample {
             time_ms,
             ..Default::default()
@@ -63,7 +63,7 @@ impl Series {
     }
 
     /// Returns the samples after a time.
-    pub fn after(&self, time_ms: i64) -> Vec<Sample> {
+    pub(crate) fn after(&self, time_ms: i64) -> Vec<Sample> {
         self.samples
             .iter()
             .filter(|sample| sample.time_ms > time_ms)

@@ -43,7 +43,8 @@ impl RecentEvents {
     }
 
     /// Removes and returns all events.
-    pub fn take(&mut self) -> Vec<ClusterEvent> {
+    #[cfg(test)]
+    pub(crate) fn take(&mut self) -> Vec<ClusterEvent> {
         std::mem::take(&mut self.0).shown().to_vec()
     }
 
@@ -55,7 +56,7 @@ impl RecentEvents {
     }
 
     /// Returns the clients that were rejected in the last minutes.
-    pub fn rejected_clients(&self, time_ms: i64) -> Vec<RejectedClient> {
+    pub(crate) fn rejected_clients(&self, time_ms: i64) -> Vec<RejectedClient> {
         let recent = self.0.iter().filter(|(event, _)| is_recent(event, time_ms));
         recent
             .filter_map(|(event, topic)| Some(rejections::encode(event, topic.party()?)))

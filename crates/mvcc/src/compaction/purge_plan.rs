@@ -24,9 +24,9 @@ pub(super) enum Tolerance {
 /// One call of the engine.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) struct Rewrite {
-    pub keys: RangeInclusive<Bytes>,
+    pub(crate) keys: RangeInclusive<Bytes>,
     /// Whether any record within `keys` is retained.
-    pub keeps_some: bool,
+    pub(crate) keeps_some: bool,
     bytes: u64,
 }
 

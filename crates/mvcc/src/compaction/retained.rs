@@ -18,16 +18,16 @@ use support::seeded_bugs::seeded_bug;
 #[derive(Default)]
 pub(crate) struct Retained {
     /// All records from this one on are retained.
-    pub from: RevisionKey,
+    pub(crate) from: RevisionKey,
     /// The retained records before it, with their accounted sizes.
-    pub older: RevisionSet,
+    pub(crate) older: RevisionSet,
 }
 
 impl Retained {
     /// Reads `current` and the log since the last compaction, unless `log` cannot have obsolete records.
     #[seeded_bug(MvccBug::ReplacedVersionPurged, at >= from => false)]
     #[seeded_bug(MvccBug::DeletionPurged, progress.has_removed_delete(at) => true)]
-    pub fn find(snapshot: &dyn Snapshot) -> Result<Retained> {
+    pub(crate) fn find(snapshot: &dyn Snapshot) -> Result<Retained> {
         let progress = CompactionProgress::load(snapshot)?;
         if progress.reclaimed == 0 {
             return Ok(Retained::default());
@@ -65,7 +65,7 @@ impl Retained {
         })
     }
 
-    pub fn contains(&self, at: RevisionKey) -> bool {
+    pub(crate) fn contains(&self, at: RevisionKey) -> bool {
         at >= self.from || self.older.contains(at)
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct RevisionSetBuilder(RevisionSet);
 pub(crate) struct RevisionSet(BTreeMap<i64, Vec<u64>>);
 
 impl RevisionSetBuilder {
-    pub fn insert(&mut self, at: RevisionKey, bytes: u64) -> Result<()> {
+    pub(crate) fn insert(&mut self, at: RevisionKey, bytes: u64) -> Result<()> {
         if !(0..=SUB_MAX).contains(&at.sub) {
             return Err(Error::Corrupt(format!(
                 "revision {}/{} is invalid",
@@ -39,7 +39,7 @@ impl RevisionSetBuilder {
         Ok(())
     }
 
-    pub fn build(mut self) -> RevisionSet {
+    pub(crate) fn build(mut self) -> RevisionSet {
         for elements in self.0.0.values_mut() {
             elements.sort_unstable();
             elements.dedup_by_key(|element| *element >> SIZE_BITS);
@@ -50,7 +50,7 @@ impl RevisionSetBuilder {
 }
 
 impl RevisionSet {
-    pub fn contains(&self, at: RevisionKey) -> bool {
+    pub(crate) fn contains(&self, at: RevisionKey) -> bool {
         let (span, position) = split(at);
         self.0.get(&span).is_some_and(|elements| {
             elements
@@ -60,7 +60,7 @@ impl RevisionSet {
     }
 
     /// Returns the number of elements from `first` to `last`, and the sum of their sizes.
-    pub fn measure(&self, first: RevisionKey, last: RevisionKey) -> (u64, u64) {
+    pub(crate) fn measure(&self, first: RevisionKey, last: RevisionKey) -> (u64, u64) {
         let (first, last) = (split(first), split(last));
         let (mut count, mut bytes) = (0, 0);
         for (span, elements) in self.0.range(first.0..=last.0.max(first.0)) {
@@ -74,7 +74,7 @@ impl RevisionSet {
     }
 
     /// Returns the elements in order.
-    pub fn into_positions(self) -> impl Iterator<Item = RevisionKey> + Send {
+    pub(crate) fn into_positions(self) -> impl Iterator<Item = RevisionKey> + Send {
         self.0.into_iter().flat_map(|(span, elements)| {
             elements.into_iter().map(move |element| RevisionKey {
                 main: Revision(span << MAIN_BITS | (element >> (SUB_BITS + SIZE_BITS)) as i64),

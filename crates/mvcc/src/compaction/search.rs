@@ -23,7 +23,6 @@ use storage::ColumnFamily;
 use support::seeded_bugs::seeded_bug;
 
 /// A search of one view for many watchers, in steps.
-#[doc(hidden)]
 pub struct CompactedSearch {
     view: Arc<View>,
     /// Ordered by the start of their ranges.

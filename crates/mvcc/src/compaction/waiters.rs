@@ -11,7 +11,7 @@ type Callback = Box<dyn FnOnce() + Send>;
 
 impl Waiters {
     /// Calls the callbacks that wait for `finished` or an older revision.
-    pub fn notify(&self, finished: Revision) {
+    pub(crate) fn notify(&self, finished: Revision) {
         let satisfied: Vec<_> = self
             .0
             .lock()

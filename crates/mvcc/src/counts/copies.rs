@@ -28,13 +28,13 @@ pub(crate) struct CountHistory {
 
 impl CountHistory {
     /// Returns the oldest copy at or after `revision`.
-    pub fn at_or_after(&self, revision: Revision) -> Option<&CountsAt> {
+    pub(crate) fn at_or_after(&self, revision: Revision) -> Option<&CountsAt> {
         let before = self.copies.partition_point(|copy| copy.revision < revision);
         self.copies.get(before)
     }
 
     /// Notes `changes` that led to `counts` at `revision`. Takes a copy after `interval` of them.
-    pub fn record(&mut self, revision: Revision, counts: &KeyCountIndex, changes: u64, interval: u64) {
+    pub(crate) fn record(&mut self, revision: Revision, counts: &KeyCountIndex, changes: u64, interval: u64) {
         self.changes += changes;
         if self.changes < interval {
             return;
@@ -49,7 +49,7 @@ impl CountHistory {
     }
 
     /// Adds a copy before all others. `changes` lead from it to the one that was first.
-    pub fn record_earlier(&mut self, revision: Revision, counts: &KeyCountIndex, changes: u64) {
+    pub(crate) fn record_earlier(&mut self, revision: Revision, counts: &KeyCountIndex, changes: u64) {
         let copies = Arc::make_mut(&mut self.copies);
         if let Some(next) = copies.first_mut() {
             next.changes = changes;
@@ -67,7 +67,7 @@ impl CountHistory {
     }
 
     /// Drops the copies that no read can use.
-    pub fn compact(&mut self, compacted: Revision) {
+    pub(crate) fn compact(&mut self, compacted: Revision) {
         if self.copies.first().is_some_and(|copy| copy.revision < compacted) {
             Arc::make_mut(&mut self.copies).retain(|copy| copy.revision >= compacted);
         }

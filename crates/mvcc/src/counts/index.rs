@@ -44,9 +44,9 @@ pub(crate) struct Chunk {
 /// A [`Chunk`] without its place among the others, which takes longer to find.
 #[derive(Clone, Copy)]
 pub(crate) struct ChunkBounds<'a> {
-    pub fence: &'a Bytes,
-    pub end: Option<&'a Bytes>,
-    pub count: u64,
+    pub(crate) fence: &'a Bytes,
+    pub(crate) end: Option<&'a Bytes>,
+    pub(crate) count: u64,
 }
 
 impl Default for KeyCountIndex {
@@ -57,7 +57,7 @@ impl Default for KeyCountIndex {
 
 impl KeyCountIndex {
     /// Builds the index from fences in key order, each with the number of keys in its chunk.
-    pub fn new(chunks: impl IntoIterator<Item = (Bytes, u64)>) -> KeyCountIndex {
+    pub(crate) fn new(chunks: impl IntoIterator<Item = (Bytes, u64)>) -> KeyCountIndex {
         let mut chunks = chunks.into_iter().peekable();
         let mut blocks = Vec::new();
         if chunks.peek().is_none_or(|(fence, _)| !fence.is_empty()) {
@@ -74,17 +74,17 @@ impl KeyCountIndex {
     }
 
     /// Returns the number of live keys.
-    pub fn total(&self) -> u64 {
+    pub(crate) fn total(&self) -> u64 {
         self.blocks.iter().map(|block| block.total).sum()
     }
 
     /// Returns the number of chunks.
-    pub fn chunks(&self) -> u64 {
+    pub(crate) fn chunks(&self) -> u64 {
         self.blocks.iter().map(|block| block.counts.len() as u64).sum()
     }
 
     /// Returns the chunk that contains `key`.
-    pub fn chunk(&self, key: &[u8]) -> Chunk {
+    pub(crate) fn chunk(&self, key: &[u8]) -> Chunk {
         let (at, inner) = self.find(key);
         let ChunkBounds { fence, end, count } = self.bounds_at(at, inner);
         let blocks_before: u64 = self.blocks[..at].iter().map(|block| block.total).sum();
@@ -97,7 +97,7 @@ impl KeyCountIndex {
     }
 
     /// Returns the bounds of the chunk that contains `key`.
-    pub fn bounds(&self, key: &[u8]) -> ChunkBounds<'_> {
+    pub(crate) fn bounds(&self, key: &[u8]) -> ChunkBounds<'_> {
         let (at, inner) = self.find(key);
         self.bounds_at(at, inner)
     }
@@ -113,7 +113,7 @@ impl KeyCountIndex {
     }
 
     /// Returns the number of keys in the chunks that overlap `range`.
-    pub fn count_max(&self, range: &KeyRange) -> u64 {
+    pub(crate) fn count_max(&self, range: &KeyRange) -> u64 {
         if range.is_empty() {
             return 0;
         }
@@ -132,7 +132,7 @@ impl KeyCountIndex {
     }
 
     /// Returns at most `max` keys within a range that split it into parts with similar numbers of keys.
-    pub fn split_points(&self, range: &KeyRange, max: usize) -> Vec<Bytes> {
+    pub(crate) fn split_points(&self, range: &KeyRange, max: usize) -> Vec<Bytes> {
         let chunks = || {
             let blocks = self.blocks[self.find(range.start()).0..].iter();
             blocks
@@ -153,7 +153,7 @@ impl KeyCountIndex {
     }
 
     /// Counts a key that was created (`+1`) or deleted (`-1`). Returns the fence of its chunk, and its new count.
-    pub fn add(&mut self, key: &[u8], delta: i64) -> Result<(Bytes, u64)> {
+    pub(crate) fn add(&mut self, key: &[u8], delta: i64) -> Result<(Bytes, u64)> {
         let (at, inner) = self.find(key);
         let block = self.block_mut(at);
         let count = block.counts[inner].checked_add_signed(delta);
@@ -169,7 +169,7 @@ impl KeyCountIndex {
     }
 
     /// Splits the chunk at `fence` into `pieces`, the first of which begins with `fence`.
-    pub fn split(&mut self, fence: &[u8], pieces: &[(Bytes, u64)]) {
+    pub(crate) fn split(&mut self, fence: &[u8], pieces: &[(Bytes, u64)]) {
         let (at, inner) = self.find_fence(fence);
         let block = self.block_mut(at);
         let fences = Arc::make_mut(&mut block.fences);
@@ -192,7 +192,7 @@ impl KeyCountIndex {
 
     /// Merges the chunk at `fence` into the one before it and returns that one's fence. Returns `None` for the first
     /// chunk.
-    pub fn merge(&mut self, fence: &[u8]) -> Option<Bytes> {
+    pub(crate) fn merge(&mut self, fence: &[u8]) -> Option<Bytes> {
         let (at, inner) = self.find_fence(fence);
         if at == 0 && inner == 0 {
             return None;
@@ -216,7 +216,7 @@ impl KeyCountIndex {
     }
 
     /// Returns fence and key count of the chunk before the one at `fence`.
-    pub fn before(&self, fence: &[u8]) -> Option<(Bytes, u64)> {
+    pub(crate) fn before(&self, fence: &[u8]) -> Option<(Bytes, u64)> {
         let (at, inner) = self.find(fence);
         let (block, inner) = match inner.checked_sub(1) {
             Some(inner) => (&self.blocks[at], inner),
@@ -229,7 +229,7 @@ impl KeyCountIndex {
     }
 
     /// Iterates over all chunks.
-    pub fn iter(&self) -> impl Iterator<Item = (&Bytes, u64)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Bytes, u64)> {
         self.blocks
             .iter()
             .flat_map(|block| block.fences.iter().zip(block.counts.iter().copied()))
@@ -241,7 +241,7 @@ impl KeyCountIndex {
     /// # Panics
     ///
     /// Panics if an invariant is violated.
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         let first = self.blocks.first().and_then(|block| block.fences.first());
         assert!(
             first.is_some_and(Bytes::is_empty),

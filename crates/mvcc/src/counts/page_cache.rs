@@ -29,7 +29,7 @@ impl PageCountCache {
     /// Longer keys are not cached, which bounds the memory.
     const KEY_BYTES_MAX: usize = 1024;
 
-    pub fn get(&self, revision: Revision, start: &[u8], end: &[u8]) -> Option<u64> {
+    pub(crate) fn get(&self, revision: Revision, start: &[u8], end: &[u8]) -> Option<u64> {
         let counts = self.counts.lock();
         let found = counts
             .iter()
@@ -38,7 +38,7 @@ impl PageCountCache {
         found.map(|entry| entry.count)
     }
 
-    pub fn put(&self, count: PageCount) {
+    pub(crate) fn put(&self, count: PageCount) {
         if count.start.len().max(count.end.len()) > Self::KEY_BYTES_MAX {
             return;
         }

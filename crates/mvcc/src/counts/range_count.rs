@@ -13,7 +13,7 @@ use storage::ColumnFamily;
 
 impl Reader<'_> {
     /// Executes [`Read::count`](crate::Read::count).
-    pub fn count(&self, range: &KeyRange, revision: i64) -> Result<u64> {
+    pub(crate) fn count(&self, range: &KeyRange, revision: i64) -> Result<u64> {
         count(self, range, self.resolve_revision(revision)?)
     }
 }
@@ -122,7 +122,12 @@ pub(crate) struct RangeCounter {
 }
 
 impl RangeCounter {
-    pub fn new(reader: &Reader<'_>, range: &KeyRange, revision: Revision, order: Order) -> RangeCounter {
+    pub(crate) fn new(
+        reader: &Reader<'_>,
+        range: &KeyRange,
+        revision: Revision,
+        order: Order,
+    ) -> RangeCounter {
         let newest = revision >= reader.revision && order == Order::Ascending;
         RangeCounter {
             passed: 0,
@@ -131,7 +136,7 @@ impl RangeCounter {
         }
     }
 
-    pub fn pass(&mut self, key: &[u8]) {
+    pub(crate) fn pass(&mut self, key: &[u8]) {
         self.passed += 1;
         if self.is_in_first_chunk(key) {
             self.passed_in_first = self.passed;
@@ -139,16 +144,16 @@ impl RangeCounter {
     }
 
     /// Returns whether scanning beyond `key` would not help [`RangeCounter::total`].
-    pub fn can_stop(&self, key: &[u8]) -> bool {
+    pub(crate) fn can_stop(&self, key: &[u8]) -> bool {
         self.first_chunk.is_none() || !self.is_in_first_chunk(key)
     }
 
-    pub fn passed(&self) -> u64 {
+    pub(crate) fn passed(&self) -> u64 {
         self.passed
     }
 
     /// Returns the number of keys in the range after a scan that stopped early; `None` if they must be counted.
-    pub fn total(&self, reader: &Reader<'_>, range: &KeyRange) -> Result<Option<u64>> {
+    pub(crate) fn total(&self, reader: &Reader<'_>, range: &KeyRange) -> Result<Option<u64>> {
         let Some(first_chunk) = &self.first_chunk else {
             return Ok(None);
         };

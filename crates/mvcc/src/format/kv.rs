@@ -52,12 +52,12 @@ pub(crate) struct Fields<'a> {
 
 impl<'a> Fields<'a> {
     /// Returns whether a change with these fields creates the key, as etcd's clients define it.
-    pub fn is_creation(&self, kind: EventKind) -> bool {
+    pub(crate) fn is_creation(&self, kind: EventKind) -> bool {
         kind == EventKind::Put && self.create == self.modified
     }
 
     #[inline]
-    pub fn encoded_len(&self) -> usize {
+    pub(crate) fn encoded_len(&self) -> usize {
         model::key_value_len(
             self.key,
             self.create,
@@ -69,7 +69,7 @@ impl<'a> Fields<'a> {
     }
 
     #[inline]
-    pub fn encode_into(&self, out: &mut BytesMut) {
+    pub(crate) fn encode_into(&self, out: &mut BytesMut) {
         let (key, value) = (self.key, self.value);
         model::encode_key_value_into(
             out,
@@ -91,7 +91,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    pub fn parse(kv: &'a [u8]) -> Result<Fields<'a>> {
+    pub(crate) fn parse(kv: &'a [u8]) -> Result<Fields<'a>> {
         let mut input = Input(kv);
         let mut fields = Fields::default();
         while let Some((&tag, rest)) = input.0.split_first() {
@@ -154,12 +154,12 @@ pub(crate) fn without_value(kv: &[u8]) -> Result<Bytes> {
 pub(crate) struct Input<'a>(pub &'a [u8]);
 
 impl<'a> Input<'a> {
-    pub fn varint(&mut self) -> Result<u64> {
+    pub(crate) fn varint(&mut self) -> Result<u64> {
         prost::encoding::decode_varint(&mut self.0)
             .map_err(|_| Error::Corrupt("invalid varint in a stored record".into()))
     }
 
-    pub fn bytes(&mut self) -> Result<&'a [u8]> {
+    pub(crate) fn bytes(&mut self) -> Result<&'a [u8]> {
         let len = self.varint()?;
         let split = usize::try_from(len)
             .ok()
@@ -170,7 +170,7 @@ impl<'a> Input<'a> {
         Ok(bytes)
     }
 
-    pub fn expect(&mut self, byte: u8) -> Result<()> {
+    pub(crate) fn expect(&mut self, byte: u8) -> Result<()> {
         match self.0.split_first() {
             Some((found, rest)) if *found == byte => {
                 self.0 = rest;

@@ -54,19 +54,19 @@ pub(crate) struct StoreMeta {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct CompactionProgress {
     /// Revision up to which all obsolete versions are removed.
-    pub finished: Revision,
+    pub(crate) finished: Revision,
     /// The compaction in progress.
-    pub job: Option<CompactionJob>,
+    pub(crate) job: Option<CompactionJob>,
     /// Bytes of all versions ever removed.
-    pub reclaimed: u64,
+    pub(crate) reclaimed: u64,
 }
 
 /// A compaction in progress.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct CompactionJob {
-    pub target: Revision,
+    pub(crate) target: Revision,
     /// First log record that is not processed yet.
-    pub next: RevisionKey,
+    pub(crate) next: RevisionKey,
 }
 
 impl Default for StoreMeta {
@@ -93,7 +93,7 @@ impl Default for CompactionProgress {
 }
 
 impl StoreMeta {
-    pub fn load(snapshot: &dyn Snapshot) -> Result<StoreMeta> {
+    pub(crate) fn load(snapshot: &dyn Snapshot) -> Result<StoreMeta> {
         let row = snapshot.get(ColumnFamily::Meta, STORE_META_KEY)?;
         row.map_or_else(|| Ok(StoreMeta::default()), |row| StoreMeta::decode(&row))
     }
@@ -115,11 +115,11 @@ impl StoreMeta {
     }
 
     /// Returns whether the changes of `revision` were written in format 2, with a row in `versions` for each.
-    pub fn is_dense(&self, revision: Revision) -> bool {
+    pub(crate) fn is_dense(&self, revision: Revision) -> bool {
         revision <= self.upgraded_at
     }
 
-    pub fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(49);
         out.put_u8(FORMAT);
         out.put_i64(self.revision.0);
@@ -142,7 +142,7 @@ impl StoreMeta {
             .is_some_and(|format| (FORMAT_OLDEST..=FORMAT).contains(&(format ^ SPILLED)))
     }
 
-    pub fn decode(row: &[u8]) -> Result<StoreMeta> {
+    pub(crate) fn decode(row: &[u8]) -> Result<StoreMeta> {
         let (format, numbers) = row.split_first().ok_or_else(corrupt)?;
         let format = &if StoreMeta::is_spilled(row) {
             format ^ SPILLED
@@ -178,7 +178,7 @@ impl StoreMeta {
 }
 
 impl CompactionProgress {
-    pub fn load(snapshot: &dyn Snapshot) -> Result<CompactionProgress> {
+    pub(crate) fn load(snapshot: &dyn Snapshot) -> Result<CompactionProgress> {
         let row = snapshot.get(ColumnFamily::Meta, COMPACTION_PROGRESS_KEY)?;
         row.map_or_else(
             || Ok(CompactionProgress::default()),
@@ -187,7 +187,7 @@ impl CompactionProgress {
     }
 
     /// Returns the first log record whose replaced version is not removed.
-    pub fn first_unprocessed(&self) -> RevisionKey {
+    pub(crate) fn first_unprocessed(&self) -> RevisionKey {
         let main = Revision(self.finished.0.saturating_add(1).max(0));
         let after_finished = RevisionKey { main, sub: 0 };
         self.job
@@ -195,12 +195,12 @@ impl CompactionProgress {
     }
 
     /// Returns whether the deletion at `at` is removed, with its tombstone in `current` if that still existed.
-    pub fn has_removed_delete(&self, at: RevisionKey) -> bool {
+    pub(crate) fn has_removed_delete(&self, at: RevisionKey) -> bool {
         let by_job = |job: CompactionJob| at < job.next && at.main < job.target;
         at.main < self.finished || self.job.is_some_and(by_job)
     }
 
-    pub fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(40);
         let job = self.job.unwrap_or(CompactionJob {
             target: Revision(0),
@@ -214,7 +214,7 @@ impl CompactionProgress {
         out.freeze()
     }
 
-    pub fn decode(row: &[u8]) -> Result<CompactionProgress> {
+    pub(crate) fn decode(row: &[u8]) -> Result<CompactionProgress> {
         let [finished, target, main, sub, reclaimed] = numbers_of(row)?;
         let job = CompactionJob {
             target: Revision(target as i64),

@@ -116,7 +116,7 @@ pub(crate) enum ReplacedRow {
 }
 
 impl ReplacedRow {
-    pub fn version(self) -> Option<PreviousVersion> {
+    pub(crate) fn version(self) -> Option<PreviousVersion> {
         match self {
             ReplacedRow::Version(version) => Some(version),
             ReplacedRow::Tombstone(_) => None,
@@ -127,9 +127,9 @@ impl ReplacedRow {
 /// A live version that a change made obsolete.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct PreviousVersion {
-    pub at: RevisionKey,
+    pub(crate) at: RevisionKey,
     /// Length of its KeyValue, for [`crate::Sizes`].
-    pub kv_len: u64,
+    pub(crate) kv_len: u64,
 }
 
 /// The rows of one change in `log` and `current`. Their bytes share one allocation.
@@ -147,7 +147,7 @@ pub(crate) struct EncodedChange {
 }
 
 impl EncodedChange {
-    pub fn encode(
+    pub(crate) fn encode(
         kind: EventKind,
         at: RevisionKey,
         superseded: Option<ReplacedRow>,
@@ -208,15 +208,15 @@ impl EncodedChange {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Row<'a> {
     /// The KeyValue, without its value if that is in `log` only.
-    pub kv: &'a [u8],
-    pub kind: EventKind,
-    pub sub: i64,
+    pub(crate) kv: &'a [u8],
+    pub(crate) kind: EventKind,
+    pub(crate) sub: i64,
     /// Length of the full KeyValue, if the value is in `log` only.
-    pub separated_kv_len: Option<u32>,
+    pub(crate) separated_kv_len: Option<u32>,
 }
 
 impl<'a> Row<'a> {
-    pub fn parse(row: &'a [u8]) -> Result<Row<'a>> {
+    pub(crate) fn parse(row: &'a [u8]) -> Result<Row<'a>> {
         let short = || Error::Corrupt("stored version is truncated".into());
         let (trailer, rest) = row.split_last().ok_or_else(short)?;
         let kind = if trailer & DELETE == 0 {
@@ -250,27 +250,27 @@ impl<'a> Row<'a> {
     }
 
     /// Returns the length of the full KeyValue.
-    pub fn kv_len(&self) -> u64 {
+    pub(crate) fn kv_len(&self) -> u64 {
         self.separated_kv_len.map_or(self.kv.len() as u64, u64::from)
     }
 
     /// Returns whether the value is in `log` only, although it has less than `large` bytes.
-    pub fn lacks_small_value(&self, large: usize) -> bool {
+    pub(crate) fn lacks_small_value(&self, large: usize) -> bool {
         let large_field = 1 + encoded_len_varint(large as u64) + large;
         self.separated_kv_len
             .is_some_and(|len| (len as usize) < self.kv.len() + large_field)
     }
 
-    pub fn is_live(&self) -> bool {
+    pub(crate) fn is_live(&self) -> bool {
         self.kind == EventKind::Put
     }
 
     /// Returns the revision that wrote the row.
-    pub fn modified(&self) -> Result<Revision> {
+    pub(crate) fn modified(&self) -> Result<Revision> {
         Ok(Revision(Fields::parse(self.kv)?.modified))
     }
 
-    pub fn at(&self) -> Result<RevisionKey> {
+    pub(crate) fn at(&self) -> Result<RevisionKey> {
         Ok(RevisionKey {
             main: self.modified()?,
             sub: self.sub,
@@ -281,13 +281,13 @@ impl<'a> Row<'a> {
 /// A decoded row of `log`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct LogRow<'a> {
-    pub replaced: Option<PreviousVersion>,
-    pub event: &'a [u8],
-    pub row: Row<'a>,
+    pub(crate) replaced: Option<PreviousVersion>,
+    pub(crate) event: &'a [u8],
+    pub(crate) row: Row<'a>,
 }
 
 impl<'a> LogRow<'a> {
-    pub fn parse(value: &'a [u8]) -> Result<LogRow<'a>> {
+    pub(crate) fn parse(value: &'a [u8]) -> Result<LogRow<'a>> {
         let mut input = Input(value);
         let replaced = match input.varint()? {
             0 => None,

@@ -30,18 +30,18 @@ const LINKS_FOLLOWED_MAX: usize = 24;
 
 /// Lookups in one snapshot. They are cheapest in ascending order of keys.
 pub(crate) struct KeyHistory<'a> {
-    pub snapshot: &'a dyn Snapshot,
+    pub(crate) snapshot: &'a dyn Snapshot,
     index: &'a HistoryIndex,
     /// Reused, because a seek in an open cursor is cheaper than a new one.
     versions: Option<Box<dyn Cursor + 'a>>,
     /// `versions` has no rows from the first key up to the second one, or up to its end.
     gap: Option<(Bytes, Option<Bytes>)>,
     /// Number of reads so far.
-    pub reads: u64,
+    pub(crate) reads: u64,
 }
 
 impl<'a> KeyHistory<'a> {
-    pub fn new(reader: &Reader<'a>) -> KeyHistory<'a> {
+    pub(crate) fn new(reader: &Reader<'a>) -> KeyHistory<'a> {
         KeyHistory {
             snapshot: reader.snapshot,
             index: reader.history_index,
@@ -53,7 +53,7 @@ impl<'a> KeyHistory<'a> {
 
     /// Returns the position of the version that a key had at a readable `revision`. `newest` is its row of `current`,
     /// and is newer than that.
-    pub fn locate(&mut self, newest: &Row<'_>, revision: Revision) -> Result<Option<RevisionKey>> {
+    pub(crate) fn locate(&mut self, newest: &Row<'_>, revision: Revision) -> Result<Option<RevisionKey>> {
         let Some(mut at) = self.entry_point(newest, revision)? else {
             return Ok(None);
         };
@@ -73,7 +73,7 @@ impl<'a> KeyHistory<'a> {
     /// The index in memory keeps the length of a version in 16 bits. A returned length of 65,535 is therefore only a lower
     /// bound.
     #[seeded_bug(MvccBug::ChainsCutShort, earlier.at.main > revision => false)]
-    pub fn locate_many(
+    pub(crate) fn locate_many(
         &self,
         entry_points: &[Option<RevisionKey>],
         revision: Revision,
@@ -107,7 +107,11 @@ impl<'a> KeyHistory<'a> {
 
     /// Returns the change from which the chain leads to the version at `revision`; `None` if there was no such version.
     #[seeded_bug(MvccBug::DeletionsNotSearched, self.oldest_from(..)? => None)]
-    pub fn entry_point(&mut self, newest: &Row<'_>, revision: Revision) -> Result<Option<RevisionKey>> {
+    pub(crate) fn entry_point(
+        &mut self,
+        newest: &Row<'_>,
+        revision: Revision,
+    ) -> Result<Option<RevisionKey>> {
         let fields = Fields::parse(newest.kv)?;
         let existed = newest.is_live() && fields.create <= revision.0;
         let last = RevisionKey {
@@ -143,7 +147,7 @@ impl<'a> KeyHistory<'a> {
     }
 
     /// Returns the position of the last change of a key before `before`, which is above the compacted revision.
-    pub fn change_before(&mut self, key: &[u8], before: RevisionKey) -> Result<Option<RevisionKey>> {
+    pub(crate) fn change_before(&mut self, key: &[u8], before: RevisionKey) -> Result<Option<RevisionKey>> {
         let Some(row) = self.snapshot.get(ColumnFamily::Current, key)? else {
             return Ok(None);
         };
@@ -161,7 +165,7 @@ impl<'a> KeyHistory<'a> {
     }
 
     /// Returns the position of the change of `key` before the one at `at`, which is above the compacted revision.
-    pub fn predecessor(&mut self, key: &[u8], at: RevisionKey) -> Result<Option<RevisionKey>> {
+    pub(crate) fn predecessor(&mut self, key: &[u8], at: RevisionKey) -> Result<Option<RevisionKey>> {
         if let Some(replaced) = self.replaced_by(at)? {
             return Ok(Some(replaced));
         }

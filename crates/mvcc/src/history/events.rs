@@ -22,7 +22,6 @@ pub struct ChangesLimit {
 }
 
 /// Reads events from views that have the same compacted revision.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct EventReader {
     /// Read when the first event of that revision is wanted.
@@ -39,7 +38,6 @@ struct CompactedRevision {
 }
 
 /// A row of the log.
-#[doc(hidden)]
 pub struct StoredEvent<'a> {
     /// Its revision, and its position in that.
     pub at: RevisionKey,

@@ -24,7 +24,6 @@ impl Writer {
 }
 
 /// A revision whose events stay in the store. It holds a view at first, so a compaction does not take them away.
-#[doc(hidden)]
 pub struct LargeRevision {
     store: Store,
     revision: Revision,

@@ -46,7 +46,12 @@ struct Ahead {
 }
 
 impl<'a> OldVersions<'a> {
-    pub fn new(reader: &Reader<'a>, bounds: Bounds<'a>, order: Order, revision: Revision) -> OldVersions<'a> {
+    pub(crate) fn new(
+        reader: &Reader<'a>,
+        bounds: Bounds<'a>,
+        order: Order,
+        revision: Revision,
+    ) -> OldVersions<'a> {
         OldVersions {
             history: KeyHistory::new(reader),
             revision,
@@ -60,12 +65,12 @@ impl<'a> OldVersions<'a> {
     }
 
     /// Notes that the scan has passed a row that needed no lookup.
-    pub fn pass(&mut self) {
+    pub(crate) fn pass(&mut self) {
         self.gap_rows += 1;
     }
 
     /// Returns the old version of the next changed key of the scan. `newest` is its row of `current`.
-    pub fn version(&mut self, key: &[u8], newest: &Row<'_>) -> Result<Option<VersionRef<'static>>> {
+    pub(crate) fn version(&mut self, key: &[u8], newest: &Row<'_>) -> Result<Option<VersionRef<'static>>> {
         let is_close = std::mem::take(&mut self.gap_rows) <= GAP_ROWS_MAX;
         self.run_keys = if is_close { self.run_keys + 1 } else { 1 };
         if self.ahead.is_empty() && self.run_keys > 2 && newest.kv_len() <= AHEAD_BYTES_MAX {

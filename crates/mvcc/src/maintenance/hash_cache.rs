@@ -34,11 +34,11 @@ impl HashCache {
     /// Maximum number of hashes; the same as in etcd.
     const LEN_MAX: usize = 10;
 
-    pub fn begin(&self, hash: HashKv) {
+    pub(crate) fn begin(&self, hash: HashKv) {
         self.cached.lock().in_progress = Some(hash);
     }
 
-    pub fn finish(&self, target: Revision) -> Option<HashKv> {
+    pub(crate) fn finish(&self, target: Revision) -> Option<HashKv> {
         let mut cached = self.cached.lock();
         let hash = cached
             .in_progress
@@ -48,25 +48,25 @@ impl HashCache {
         Some(hash)
     }
 
-    pub fn get(&self, revision: Revision) -> Option<HashKv> {
+    pub(crate) fn get(&self, revision: Revision) -> Option<HashKv> {
         find(&self.cached.lock().finished, revision)
     }
 
-    pub fn cached_response(&self, revision: Revision) -> Option<HashKv> {
+    pub(crate) fn cached_response(&self, revision: Revision) -> Option<HashKv> {
         find(&self.cached.lock().responses, revision)
     }
 
-    pub fn remember(&self, hash: HashKv) {
+    pub(crate) fn remember(&self, hash: HashKv) {
         let responses = &mut self.cached.lock().responses;
         responses.retain(|other| other.hash_revision != hash.hash_revision);
         push(responses, hash);
     }
 
-    pub fn finished(&self) -> Vec<HashKv> {
+    pub(crate) fn finished(&self) -> Vec<HashKv> {
         self.cached.lock().finished.clone()
     }
 
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         *self.cached.lock() = CachedHashes::default();
     }
 }

@@ -43,7 +43,7 @@ pub(crate) struct KvsEncoder {
 }
 
 impl KvsEncoder {
-    pub fn push(&mut self, found: VersionRef<'_>) -> Result<()> {
+    pub(crate) fn push(&mut self, found: VersionRef<'_>) -> Result<()> {
         match found.full()? {
             VersionBytes::Shared(kv) => self.push_shared(kv),
             VersionBytes::Borrowed(kv) => self.push_bytes(kv),
@@ -51,7 +51,7 @@ impl KvsEncoder {
         Ok(())
     }
 
-    pub fn push_without_value(&mut self, kv: &[u8]) -> Result<()> {
+    pub(crate) fn push_without_value(&mut self, kv: &[u8]) -> Result<()> {
         let [head, lease] = kv::around_value(kv)?;
         let len = head.len() + lease.len();
         self.put_prefix(len, len);
@@ -61,7 +61,7 @@ impl KvsEncoder {
         Ok(())
     }
 
-    pub fn push_shared(&mut self, kv: Bytes) {
+    pub(crate) fn push_shared(&mut self, kv: Bytes) {
         if kv.len() < SHARE_MIN_BYTES {
             return self.push_bytes(&kv);
         }
@@ -107,12 +107,12 @@ impl KvsEncoder {
     }
 
     /// Returns the length of the versions encoded so far.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Adds the encoded versions to a response.
-    pub fn finish(mut self, response: &mut EncodedRange) {
+    pub(crate) fn finish(mut self, response: &mut EncodedRange) {
         self.end_piece();
         (response.kvs, response.keys) = (self.pieces, self.keys);
     }

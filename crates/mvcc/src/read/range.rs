@@ -15,7 +15,7 @@ use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
 impl Reader<'_> {
-    pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse> {
+    pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse> {
         let revision = self.resolve_revision(request.revision)?;
         let keys = KeyRange::new(request.key.clone(), request.range_end.clone());
         let mut response = RangeResponse {
@@ -49,7 +49,7 @@ impl Reader<'_> {
         Ok(response)
     }
 
-    pub fn range_wire(&self, request: &RangeRequest) -> Result<EncodedRange> {
+    pub(crate) fn range_wire(&self, request: &RangeRequest) -> Result<EncodedRange> {
         let revision = self.resolve_revision(request.revision)?;
         let keys = KeyRange::new(request.key.clone(), request.range_end.clone());
         let plan = Plan::new(request);

@@ -48,7 +48,7 @@ pub(crate) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// Returns the revision that a request reads at. As in etcd, 0 and below mean the newest.
-    pub fn resolve_revision(&self, revision: i64) -> Result<Revision> {
+    pub(crate) fn resolve_revision(&self, revision: i64) -> Result<Revision> {
         match Revision(revision) {
             asked if asked > self.revision => Err(Rejection::FutureRevision.into()),
             Revision(..=0) => Ok(self.revision),
@@ -61,7 +61,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the row of `current`, including uncommitted changes.
-    pub fn row(&self, key: &[u8]) -> Result<Option<Bytes>> {
+    pub(crate) fn row(&self, key: &[u8]) -> Result<Option<Bytes>> {
         if let Some(versions) = self.uncommitted(key) {
             return Ok(Some(versions.newest().row.clone()));
         }
@@ -72,7 +72,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the newest version of a key.
-    pub fn get(&self, key: &[u8]) -> Result<Option<Kv>> {
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Kv>> {
         let Some(row) = self.row(key)? else {
             return Ok(None);
         };
@@ -82,7 +82,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the version in a row of `current` with its value. The row must not be a tombstone.
-    pub fn version(&self, row: &Bytes, parsed: &Row<'_>) -> Result<Bytes> {
+    pub(crate) fn version(&self, row: &Bytes, parsed: &Row<'_>) -> Result<Bytes> {
         match parsed.separated_kv_len {
             Some(_) => read_from_log(self.snapshot, parsed.at()?),
             None => Ok(row.slice_ref(parsed.kv)),
@@ -90,7 +90,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the version of a key at a readable revision.
-    pub fn get_at(&self, key: &[u8], revision: Revision) -> Result<Option<VersionRef<'a>>> {
+    pub(crate) fn get_at(&self, key: &[u8], revision: Revision) -> Result<Option<VersionRef<'a>>> {
         if let Some(version) = self.uncommitted(key).and_then(|versions| versions.at(revision)) {
             return version.live();
         }
@@ -111,7 +111,7 @@ impl<'a> Reader<'a> {
 
     /// Calls `visit` for the keys that are live at a readable `revision`, in the given order, until it breaks. Returns
     /// whether the scan completed.
-    pub fn visit(
+    pub(crate) fn visit(
         &self,
         bounds: Bounds<'_>,
         order: Order,
@@ -134,7 +134,7 @@ impl<'a> Reader<'a> {
     /// Like [`Reader::visit`], but also passes the keys that are not live, without a version. At the newest revision, it
     /// may skip the rest of a run of them after the first `deleted_min`.
     #[seeded_bug(DeletedKeysBug::OldRevisionSkips, revision >= self.revision => true)]
-    pub fn visit_rows(
+    pub(crate) fn visit_rows(
         &self,
         bounds: Bounds<'_>,
         order: Order,
@@ -210,7 +210,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Calls `visit` with the newest version of each key.
-    pub fn scan(&self, range: &KeyRange, visit: &mut dyn FnMut(Kv) -> ControlFlow<()>) -> Result<()> {
+    pub(crate) fn scan(&self, range: &KeyRange, visit: &mut dyn FnMut(Kv) -> ControlFlow<()>) -> Result<()> {
         if let KeyRange::Single(key) = range {
             if let Some(kv) = self.get(key)? {
                 let _ = visit(kv);

@@ -22,7 +22,7 @@ pub(crate) enum Order {
 
 impl Order {
     /// Returns the next row of a cursor in this order.
-    pub fn advance(self, cursor: &mut dyn Cursor) -> storage::Result<Option<(&[u8], &[u8])>> {
+    pub(crate) fn advance(self, cursor: &mut dyn Cursor) -> storage::Result<Option<(&[u8], &[u8])>> {
         match self {
             Order::Ascending => cursor.next(),
             Order::Descending => cursor.prev(),
@@ -36,7 +36,7 @@ pub(crate) struct VersionRef<'a> {
     /// If `bytes` lacks the value: the snapshot whose log has the full version, and its length.
     separated: Option<(&'a dyn Snapshot, u32)>,
     /// Sub revision of the change that wrote it.
-    pub sub: i64,
+    pub(crate) sub: i64,
 }
 
 /// An encoded version, in borrowed or shared memory.
@@ -47,7 +47,7 @@ pub(crate) enum VersionBytes<'a> {
 }
 
 impl<'a> VersionRef<'a> {
-    pub fn shared(kv: Bytes, sub: i64) -> VersionRef<'static> {
+    pub(crate) fn shared(kv: Bytes, sub: i64) -> VersionRef<'static> {
         VersionRef {
             bytes: VersionBytes::Shared(kv),
             separated: None,
@@ -57,7 +57,7 @@ impl<'a> VersionRef<'a> {
 
     /// Returns the version in a live `row` of `current`. `kv` has the bytes of `row.kv`.
     #[inline]
-    pub fn of_row(kv: VersionBytes<'a>, row: &Row<'_>, snapshot: &'a dyn Snapshot) -> VersionRef<'a> {
+    pub(crate) fn of_row(kv: VersionBytes<'a>, row: &Row<'_>, snapshot: &'a dyn Snapshot) -> VersionRef<'a> {
         VersionRef {
             bytes: kv,
             separated: row.separated_kv_len.map(|len| (snapshot, len)),
@@ -66,17 +66,17 @@ impl<'a> VersionRef<'a> {
     }
 
     /// Returns the version, possibly without its value.
-    pub fn head(&self) -> &[u8] {
+    pub(crate) fn head(&self) -> &[u8] {
         &self.bytes
     }
 
     /// Returns the length of the version with its value.
-    pub fn full_len(&self) -> usize {
+    pub(crate) fn full_len(&self) -> usize {
         self.separated.map_or(self.head().len(), |(_, len)| len as usize)
     }
 
     /// Returns the version with its value. Reads the log for a large value.
-    pub fn full(self) -> Result<VersionBytes<'a>> {
+    pub(crate) fn full(self) -> Result<VersionBytes<'a>> {
         if let Some((snapshot, _)) = self.separated {
             let at = RevisionKey {
                 main: Revision(Fields::parse(self.head())?.modified),
@@ -88,7 +88,7 @@ impl<'a> VersionRef<'a> {
     }
 
     /// Returns the version with its value, in memory that outlives the scan.
-    pub fn into_bytes(self, arena: &mut Arena) -> Result<Bytes> {
+    pub(crate) fn into_bytes(self, arena: &mut Arena) -> Result<Bytes> {
         Ok(match self.full()? {
             VersionBytes::Borrowed(kv) => arena.copy(kv),
             VersionBytes::Shared(kv) => kv,
@@ -119,11 +119,11 @@ pub(crate) struct Arena {
 impl Arena {
     const CHUNK_BYTES: usize = 32 << 10;
 
-    pub fn copy(&mut self, bytes: &[u8]) -> Bytes {
+    pub(crate) fn copy(&mut self, bytes: &[u8]) -> Bytes {
         self.join([bytes])
     }
 
-    pub fn join<const N: usize>(&mut self, parts: [&[u8]; N]) -> Bytes {
+    pub(crate) fn join<const N: usize>(&mut self, parts: [&[u8]; N]) -> Bytes {
         let len = parts.iter().map(|part| part.len()).sum();
         if self.chunk.capacity() < len {
             if len >= Self::CHUNK_BYTES / 4 {

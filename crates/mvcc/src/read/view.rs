@@ -19,7 +19,7 @@ use std::sync::Arc;
 use storage::{ColumnFamily, Snapshot};
 
 /// Receives the position of a key among those that were asked for, and its newest version as an encoded KeyValue.
-pub type VersionVisitor<'a> = dyn FnMut(usize, Result<Option<&[u8]>>) + 'a;
+pub(crate) type VersionVisitor<'a> = dyn FnMut(usize, Result<Option<&[u8]>>) + 'a;
 
 /// State of the store after one commit, immutable and cheap to share. While it is held, the engine cannot free the rows
 /// that it sees. A slow consumer should therefore take a newer view from time to time and read at the old revision.

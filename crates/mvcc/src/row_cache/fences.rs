@@ -30,25 +30,25 @@ impl<V> Default for FenceMap<V> {
 
 impl<V> FenceMap<V> {
     /// Returns the last element up to `high`.
-    pub fn floor(&self, high: Bound<&[u8]>) -> Option<(&Bytes, &V)> {
+    pub(crate) fn floor(&self, high: Bound<&[u8]>) -> Option<(&Bytes, &V)> {
         let node = &self.0.values[self.0.floor(high)?];
         node.floor(high).map(|at| (&node.keys[at], &node.values[at]))
     }
 
-    pub fn floor_mut(&mut self, key: &[u8]) -> Option<&mut V> {
+    pub(crate) fn floor_mut(&mut self, key: &[u8]) -> Option<&mut V> {
         let at = self.0.floor(Bound::Included(key))?;
         let node = &mut self.0.values[at];
         node.floor(Bound::Included(key)).map(|at| &mut node.values[at])
     }
 
     /// Iterates over the elements from the last one to the first.
-    pub fn iter_back_mut(&mut self) -> impl Iterator<Item = (&Bytes, &mut V)> {
+    pub(crate) fn iter_back_mut(&mut self) -> impl Iterator<Item = (&Bytes, &mut V)> {
         let nodes = self.0.values.iter_mut().rev();
         nodes.flat_map(|node| node.keys.iter().zip(&mut node.values).rev())
     }
 
     /// Adds a fence that the map does not have.
-    pub fn insert(&mut self, fence: Bytes, value: V) {
+    pub(crate) fn insert(&mut self, fence: Bytes, value: V) {
         let at = match self.0.floor(Bound::Included(&fence)) {
             Some(at) => at,
             None if self.0.keys.is_empty() => {
@@ -75,7 +75,7 @@ impl<V> FenceMap<V> {
     }
 
     /// Removes and returns the last element up to `high`.
-    pub fn remove_floor(&mut self, high: Bound<&[u8]>) -> Option<(Bytes, V)> {
+    pub(crate) fn remove_floor(&mut self, high: Bound<&[u8]>) -> Option<(Bytes, V)> {
         let at = self.0.floor(high)?;
         let node = &mut self.0.values[at];
         let inner = node.floor(high)?;

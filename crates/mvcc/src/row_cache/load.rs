@@ -52,7 +52,7 @@ impl Store {
 }
 
 impl Shared {
-    pub fn load_small_store(&self) -> Result<()> {
+    pub(crate) fn load_small_store(&self) -> Result<()> {
         if self.view.load().counts.total() > SMALL_STORE_KEYS {
             return Ok(());
         }

@@ -91,7 +91,7 @@ impl SeparatedKeys {
 pub(crate) struct CacheWarmer(Option<Arc<RwLock<Table>>>);
 
 impl CacheWarmer {
-    pub fn warm(&self, keys: &[&[u8]]) {
+    pub(crate) fn warm(&self, keys: &[&[u8]]) {
         if let Some(table) = &self.0 {
             keys.chunks(ROWS_PER_LOCK)
                 .for_each(|keys| table.read().warm(keys));
@@ -101,7 +101,7 @@ impl CacheWarmer {
 
 impl CachedBackend {
     /// Begins with an empty cache.
-    pub fn open(engine: Arc<dyn Backend>, options: Options) -> Result<CachedBackend> {
+    pub(crate) fn open(engine: Arc<dyn Backend>, options: Options) -> Result<CachedBackend> {
         let separated = SeparatedKeys::load(&*engine)?;
         Ok(CachedBackend {
             table: (options.row_cache_bytes > 0).then(Arc::default),
@@ -114,20 +114,20 @@ impl CachedBackend {
         })
     }
 
-    pub fn engine(&self) -> Arc<dyn Backend> {
+    pub(crate) fn engine(&self) -> Arc<dyn Backend> {
         self.engine.clone()
     }
 
-    pub fn warmer(&self) -> CacheWarmer {
+    pub(crate) fn warmer(&self) -> CacheWarmer {
         CacheWarmer(self.table.clone())
     }
 
     /// Returns the rows as they are stored.
-    pub fn engine_snapshot(&self) -> Result<Arc<dyn Snapshot>> {
+    pub(crate) fn engine_snapshot(&self) -> Result<Arc<dyn Snapshot>> {
         Ok(self.engine.snapshot()?)
     }
 
-    pub fn snapshot(&self) -> Result<Arc<dyn Snapshot>> {
+    pub(crate) fn snapshot(&self) -> Result<Arc<dyn Snapshot>> {
         let engine = self.engine.snapshot()?;
         Ok(match self.table.clone() {
             Some(table) => Arc::new(CachedSnapshot {
@@ -140,12 +140,12 @@ impl CachedBackend {
     }
 
     /// Returns the memory that the cache uses.
-    pub fn cached_bytes(&self) -> usize {
+    pub(crate) fn cached_bytes(&self) -> usize {
         self.table.as_ref().map_or(0, |table| table.read().bytes())
     }
 
     /// Writes a batch that sets no cached rows. It may delete single ones.
-    pub fn write(&mut self, batch: Batch) -> Result<()> {
+    pub(crate) fn write(&mut self, batch: Batch) -> Result<()> {
         let removed = batch.ops().iter().filter_map(|op| match op {
             Op::Delete(ColumnFamily::Current, key) => Some(key.clone()),
             _ => None,
@@ -165,7 +165,7 @@ impl CachedBackend {
     /// Writes `rows` of `current`, which contain their values, together with a batch for the other column families.
     #[seeded_bug(MvccBug::EvictedRowWins, put_rows(..) => ())]
     #[seeded_bug(MvccBug::EvictedRowWins, entries.is_empty() => { put_rows(&mut batch, &copies); _ })]
-    pub fn commit<'a>(
+    pub(crate) fn commit<'a>(
         &mut self,
         mut batch: Batch,
         rows: impl ExactSizeIterator<Item = (&'a Bytes, &'a Bytes)>,

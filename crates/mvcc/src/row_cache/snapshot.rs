@@ -11,10 +11,10 @@ use storage::{ColumnFamily, Cursor, Result, Snapshot, ValueVisitor};
 
 /// A snapshot of the engine, and the cache in front of it.
 pub(super) struct CachedSnapshot {
-    pub engine: Arc<dyn Snapshot>,
-    pub table: Arc<RwLock<Table>>,
+    pub(crate) engine: Arc<dyn Snapshot>,
+    pub(crate) table: Arc<RwLock<Table>>,
     /// The last batch that `engine` contains.
-    pub batch: u64,
+    pub(crate) batch: u64,
 }
 
 enum Lookup {

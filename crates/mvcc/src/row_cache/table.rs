@@ -39,14 +39,14 @@ impl Default for End {
 }
 
 impl End {
-    pub fn is_after(&self, key: &[u8]) -> bool {
+    pub(crate) fn is_after(&self, key: &[u8]) -> bool {
         match self {
             End::Before(end) => key < &end[..],
             End::Unbounded => true,
         }
     }
 
-    pub fn key(&self) -> Option<&Bytes> {
+    pub(super) fn key(&self) -> Option<&Bytes> {
         match self {
             End::Before(end) => Some(end),
             End::Unbounded => None,
@@ -57,9 +57,9 @@ impl End {
 /// A row of `current`.
 #[derive(Clone)]
 pub(super) struct Entry {
-    pub row: Arc<[u8]>,
+    pub(crate) row: Arc<[u8]>,
     /// Number of the batch that wrote it.
-    pub written: u64,
+    pub(crate) written: u64,
     key_len: u32,
     /// Length that counts as used memory. It includes a value that is still to be loaded.
     reserved: u32,
@@ -67,7 +67,7 @@ pub(super) struct Entry {
 
 impl Entry {
     /// Copies a row. Fails unless it starts with `key`, as every KeyValue does.
-    pub fn new(key: &[u8], row: &[u8], written: u64) -> storage::Result<Entry> {
+    pub(super) fn new(key: &[u8], row: &[u8], written: u64) -> storage::Result<Entry> {
         let key_start = 1 + encoded_len_varint(key.len() as u64);
         let has_key = row.get(key_start..).is_some_and(|rest| rest.starts_with(key));
         match u32::try_from(key.len()) {
@@ -83,15 +83,15 @@ impl Entry {
         }
     }
 
-    pub fn key(&self) -> &[u8] {
+    pub(super) fn key(&self) -> &[u8] {
         &self.row[1 + encoded_len_varint(self.key_len.into())..][..self.key_len as usize]
     }
 
-    pub fn reserve(&mut self, len: u64) {
+    pub(crate) fn reserve(&mut self, len: u64) {
         self.reserved = len as u32;
     }
 
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.reserved as usize + ROW_OVERHEAD_BYTES
     }
 }
@@ -99,13 +99,13 @@ impl Entry {
 /// The rows from one fence to the next.
 #[derive(Clone)]
 pub(super) struct Page {
-    pub entries: Vec<Entry>,
+    pub(crate) entries: Vec<Entry>,
     /// A hash of each entry's key. With it, a lookup reads one row from memory, where a binary search reads five.
     tags: [u8; PAGE_ROWS_MAX],
     /// The last batch that removed a row between the fences.
-    pub removed: u64,
+    pub(crate) removed: u64,
     /// Fence of the next page.
-    pub end: Option<Bytes>,
+    pub(crate) end: Option<Bytes>,
 }
 
 impl Default for Page {
@@ -116,7 +116,7 @@ impl Default for Page {
 
 impl Page {
     /// Returns a page of any length that does not support [`Page::find`].
-    pub fn for_scan(entries: Vec<Entry>) -> Page {
+    pub(crate) fn for_scan(entries: Vec<Entry>) -> Page {
         Page {
             entries,
             tags: [0; PAGE_ROWS_MAX],
@@ -126,7 +126,7 @@ impl Page {
     }
 
     /// Returns the position of `key`.
-    pub fn find(&self, key: &[u8]) -> Option<usize> {
+    pub(crate) fn find(&self, key: &[u8]) -> Option<usize> {
         let wanted = tag(key);
         self.tags
             .iter()
@@ -135,7 +135,7 @@ impl Page {
     }
 
     /// Returns the number of keys below `key`.
-    pub fn rank(&self, key: &[u8]) -> usize {
+    pub(crate) fn rank(&self, key: &[u8]) -> usize {
         // A binary search would wait for six rows, one after the other. In each of these two steps, the processor waits
         // for all rows at once.
         let touch = |entry: &Entry| _ = black_box(entry.row.first().copied());
@@ -168,16 +168,16 @@ pub(super) struct Table {
 
 impl Table {
     /// Returns the memory in use.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    pub fn end(&self) -> &End {
+    pub(crate) fn end(&self) -> &End {
         &self.end
     }
 
     /// Moves the end up, after the rows before it were inserted as of `batch`.
-    pub fn extend(&mut self, end: End, batch: u64) {
+    pub(crate) fn extend(&mut self, end: End, batch: u64) {
         let Some(start) = std::mem::replace(&mut self.end, end).key().cloned() else {
             return;
         };
@@ -193,7 +193,7 @@ impl Table {
     }
 
     /// Removes the last page, and moves the end down to its fence.
-    pub fn evict_last(&mut self) -> Arc<Page> {
+    pub(crate) fn evict_last(&mut self) -> Arc<Page> {
         let (fence, page) = match self.pages.remove_floor(Bound::Unbounded) {
             Some((fence, page)) => {
                 self.bytes -= fence.len() + PAGE_OVERHEAD_BYTES;
@@ -208,7 +208,7 @@ impl Table {
     }
 
     /// Replaces a row by the same one with its value, if `is_same` accepts the cached row.
-    pub fn complete(&mut self, entry: Entry, is_same: impl FnOnce(&[u8]) -> bool) {
+    pub(crate) fn complete(&mut self, entry: Entry, is_same: impl FnOnce(&[u8]) -> bool) {
         let page = self.page_mut(entry.key());
         if let Some(at) = page
             .find(entry.key())
@@ -219,14 +219,14 @@ impl Table {
     }
 
     /// Returns the last page that can have keys up to `high`, and its fence.
-    pub fn page(&self, high: Bound<&[u8]>) -> (Option<&Bytes>, &Arc<Page>) {
+    pub(crate) fn page(&self, high: Bound<&[u8]>) -> (Option<&Bytes>, &Arc<Page>) {
         let last = self.pages.floor(high);
         last.map_or((None, &self.first), |(fence, page)| (Some(fence), page))
     }
 
     /// Touches the memory that lookups of `keys` will need. Each lookup is a chain of cache misses. In these short loops,
     /// the processor waits for one link of all chains at once.
-    pub fn warm(&self, keys: &[&[u8]]) {
+    pub(crate) fn warm(&self, keys: &[&[u8]]) {
         let mut pages = [&self.first; ROWS_PER_LOCK];
         let mut entries: [Option<&Entry>; ROWS_PER_LOCK] = [None; ROWS_PER_LOCK];
         for (page, key) in pages.iter_mut().zip(keys) {
@@ -269,7 +269,7 @@ impl Table {
         Arc::make_mut(self.pages.floor_mut(key).unwrap_or(&mut self.first))
     }
 
-    pub fn insert(&mut self, entry: Entry) {
+    pub(crate) fn insert(&mut self, entry: Entry) {
         self.bytes += entry.bytes();
         let page = self.page_mut(entry.key());
         if let Some(at) = page.find(entry.key()) {
@@ -298,7 +298,7 @@ impl Table {
         }
     }
 
-    pub fn remove(&mut self, key: &[u8], batch: u64) {
+    pub(crate) fn remove(&mut self, key: &[u8], batch: u64) {
         let page = self.page_mut(key);
         let Some(at) = page.find(key) else { return };
         page.tags.copy_within(at + 1.., at);

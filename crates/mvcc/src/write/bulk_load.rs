@@ -47,7 +47,6 @@ support::seeded_bugs::declare! {
 }
 
 /// A load in progress. After an error, or without [`BulkLoad::finish`], the store must be discarded.
-#[doc(hidden)]
 pub struct BulkLoad<'a> {
     backend: &'a dyn Backend,
     meta: StoreMeta,
@@ -125,7 +124,6 @@ impl<'a> BulkLoad<'a> {
     }
 
     /// Does what [`Writer::note_fork`](crate::Writer::note_fork) does, for the completed store.
-    #[doc(hidden)]
     pub fn note_fork(&mut self) {
         self.is_fork = true;
     }

@@ -23,25 +23,25 @@ pub(crate) struct Versions {
 
 /// One uncommitted version.
 pub(crate) struct Version {
-    pub at: RevisionKey,
+    pub(crate) at: RevisionKey,
     /// Row of `current`, with its value.
-    pub row: Bytes,
+    pub(crate) row: Bytes,
 }
 
 impl Overlay {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.keys.clear();
     }
 
-    pub fn get(&self, key: &[u8]) -> Option<&Versions> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&Versions> {
         self.keys.get(key)
     }
 
-    pub fn insert(&mut self, key: Bytes, version: Version) {
+    pub(crate) fn insert(&mut self, key: Bytes, version: Version) {
         match self.keys.entry(key) {
             btree_map::Entry::Vacant(entry) => {
                 entry.insert(Versions {
@@ -58,12 +58,12 @@ impl Overlay {
     }
 
     /// Iterates over the changed keys within `bounds`, in order. The bounds must not be inverted.
-    pub fn range(&self, bounds: Bounds<'_>) -> btree_map::Range<'_, Bytes, Versions> {
+    pub(crate) fn range(&self, bounds: Bounds<'_>) -> btree_map::Range<'_, Bytes, Versions> {
         self.keys.range::<[u8], _>(bounds)
     }
 
     /// Iterates over the newest row of each key, in key order.
-    pub fn rows(&self) -> impl ExactSizeIterator<Item = (&Bytes, &Bytes)> {
+    pub(crate) fn rows(&self) -> impl ExactSizeIterator<Item = (&Bytes, &Bytes)> {
         self.keys
             .iter()
             .map(|(key, versions)| (key, &versions.newest.row))
@@ -71,12 +71,12 @@ impl Overlay {
 }
 
 impl Versions {
-    pub fn newest(&self) -> &Version {
+    pub(crate) fn newest(&self) -> &Version {
         &self.newest
     }
 
     /// Returns the version visible at `revision`; `None` if it is already committed.
-    pub fn at(&self, revision: Revision) -> Option<&Version> {
+    pub(crate) fn at(&self, revision: Revision) -> Option<&Version> {
         if self.newest.at.main <= revision {
             return Some(&self.newest);
         }
@@ -88,12 +88,12 @@ impl Versions {
 }
 
 impl Version {
-    pub fn is_tombstone(&self) -> bool {
+    pub(crate) fn is_tombstone(&self) -> bool {
         Row::parse(&self.row).is_ok_and(|row| !row.is_live())
     }
 
     /// Returns the version, or `None` if it is a tombstone.
-    pub fn live(&self) -> Result<Option<VersionRef<'static>>> {
+    pub(crate) fn live(&self) -> Result<Option<VersionRef<'static>>> {
         let row = Row::parse(&self.row)?;
         Ok(row
             .is_live()

@@ -14,7 +14,7 @@ pub(crate) struct PrefetchedRows(HashMap<Bytes, Option<Bytes>>);
 impl PrefetchedRows {
     /// Reads the rows of `keys` together, and brings values that are in `log` only into the engine's cache. The request
     /// that needs a row reports its error.
-    pub fn read(&mut self, snapshot: &dyn Snapshot, keys: &[Bytes]) {
+    pub(crate) fn read(&mut self, snapshot: &dyn Snapshot, keys: &[Bytes]) {
         let wanted: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
         let mut separated: Vec<[u8; RevisionKey::LEN]> = Vec::new();
         snapshot.get_many(ColumnFamily::Current, &wanted, &mut |position, row| {
@@ -34,11 +34,11 @@ impl PrefetchedRows {
     }
 
     /// Returns `None` for a key that was not read.
-    pub fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
         self.0.get(key).cloned()
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.0.clear();
     }
 }

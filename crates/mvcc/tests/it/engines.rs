@@ -10,7 +10,7 @@ use storage::memory::MemoryBackend;
 use tempfile::TempDir;
 
 /// An initially empty engine that can simulate a crash.
-pub trait Engine: Sized {
+pub(crate) trait Engine: Sized {
     /// Whether unflushed batches may survive a crash.
     const KEEPS_SOME: bool;
 
@@ -39,7 +39,7 @@ impl Engine for MemoryBackend {
 }
 
 /// RocksDB in its own directory. It has no write-ahead log, and a test never fills its memtables.
-pub struct RocksDb {
+pub(crate) struct RocksDb {
     store: Arc<dyn Backend>,
     path: PathBuf,
     restarts: u32,

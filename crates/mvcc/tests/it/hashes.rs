@@ -226,7 +226,7 @@ fn the_state_hash_depends_on_everything_but_history() {
 }
 
 /// Compares HashKV with etcd's rules, applied to the whole history.
-pub fn compare(store: &Store, model: &Model, revision: Revision) {
+pub(crate) fn compare(store: &Store, model: &Model, revision: Revision) {
     let asked = if revision.0 == 0 {
         model.revision
     } else {

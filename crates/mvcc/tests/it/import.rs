@@ -193,7 +193,7 @@ fn history(random: &mut SplitMix64) -> Model {
 }
 
 /// Returns whether etcd's compaction keeps this event.
-pub fn is_kept(model: &Model, event: &Event) -> bool {
+pub(crate) fn is_kept(model: &Model, event: &Event) -> bool {
     let newest = model
         .events
         .iter()
@@ -202,7 +202,7 @@ pub fn is_kept(model: &Model, event: &Event) -> bool {
         || newest == Some(event) && (event.kind == EventKind::Put || event.revision == model.compacted)
 }
 
-pub fn import(fixture: &mut Fixture, event: &Event) -> Result<(), Error> {
+pub(crate) fn import(fixture: &mut Fixture, event: &Event) -> Result<(), Error> {
     let at = RevisionKey {
         main: Revision(event.revision),
         sub: event.sub,

@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Version {
+pub(crate) struct Version {
     pub key: Bytes,
     pub create: i64,
     pub modified: i64,
@@ -18,7 +18,7 @@ pub struct Version {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Event {
+pub(crate) struct Event {
     pub revision: i64,
     pub sub: i64,
     pub key: Bytes,
@@ -29,7 +29,7 @@ pub struct Event {
 }
 
 #[derive(Clone, Debug)]
-pub struct Model {
+pub(crate) struct Model {
     pub revision: i64,
     pub compacted: i64,
     /// State after each revision, from 1.
@@ -40,7 +40,7 @@ pub struct Model {
 }
 
 impl Version {
-    pub fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         encode_key_value(
             &self.key,
             self.create,
@@ -53,7 +53,7 @@ impl Version {
 }
 
 impl Model {
-    pub fn new() -> Model {
+    pub(crate) fn new() -> Model {
         Model {
             revision: 1,
             compacted: -1,
@@ -63,7 +63,7 @@ impl Model {
         }
     }
 
-    pub fn put(&mut self, key: &Bytes, value: &Bytes, lease: i64) -> Option<Version> {
+    pub(crate) fn put(&mut self, key: &Bytes, value: &Bytes, lease: i64) -> Option<Version> {
         let modified = self.revision + 1;
         let (mut state, before) = self.change(key);
         let version = Version {
@@ -80,7 +80,7 @@ impl Model {
         before
     }
 
-    pub fn delete_range(&mut self, range: &KeyRange) -> Vec<Version> {
+    pub(crate) fn delete_range(&mut self, range: &KeyRange) -> Vec<Version> {
         let state = self.open.as_ref().unwrap_or(self.states.last().unwrap());
         let keys: Vec<_> = state.keys().filter(|key| range.contains(key)).cloned().collect();
         let mut deleted = Vec::new();
@@ -95,7 +95,7 @@ impl Model {
         deleted
     }
 
-    pub fn finish(&mut self) -> i64 {
+    pub(crate) fn finish(&mut self) -> i64 {
         if let Some(state) = self.open.take() {
             self.revision += 1;
             self.states.push(state);
@@ -103,7 +103,7 @@ impl Model {
         self.revision
     }
 
-    pub fn compact(&mut self, revision: i64) -> Result<(), Rejection> {
+    pub(crate) fn compact(&mut self, revision: i64) -> Result<(), Rejection> {
         if revision <= self.compacted {
             return Err(Rejection::Compacted);
         }
@@ -115,7 +115,7 @@ impl Model {
     }
 
     /// Executes a Range request in the same steps as etcd.
-    pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Rejection> {
+    pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Rejection> {
         let current = self.revision + i64::from(self.open.is_some());
         if request.revision > current {
             return Err(Rejection::FutureRevision);
@@ -204,7 +204,7 @@ impl Model {
     }
 
     /// Returns the keys that are live at `revision`.
-    pub fn state(&self, revision: i64) -> &BTreeMap<Bytes, Version> {
+    pub(crate) fn state(&self, revision: i64) -> &BTreeMap<Bytes, Version> {
         match &self.open {
             Some(open) if revision > self.revision => open,
             _ => &self.states[revision as usize - 1],

@@ -12,7 +12,7 @@ const HEAD: &[u8] = b"mvcc/head";
 
 /// Gives a closed store, which has `events` and was never compacted, the rows of format 2: one in `versions` for each
 /// replaced version, and a shorter head.
-pub fn rewrite_as_format_2(backend: &dyn Backend, events: &[Event]) {
+pub(crate) fn rewrite_as_format_2(backend: &dyn Backend, events: &[Event]) {
     let (mut batch, snapshot) = (Batch::new(), backend.snapshot().unwrap());
     let mut rows = snapshot
         .scan(ColumnFamily::Versions, (Unbounded, Unbounded))

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use storage::memory::MemoryBackend;
 
 /// Small chunks, so that a few keys cause splits and merges, and a low limit for large values.
-pub const OPTIONS: Options = Options {
+pub(crate) const OPTIONS: Options = Options {
     chunk_keys: Some(4),
     large_value_bytes: Some(2),
     compaction_hash: true,
@@ -17,24 +17,24 @@ pub const OPTIONS: Options = Options {
 };
 
 /// A store on an engine that can simulate a crash.
-pub struct Fixture<E = MemoryBackend> {
+pub(crate) struct Fixture<E = MemoryBackend> {
     pub backend: Arc<E>,
     pub store: Store,
     pub writer: Writer,
 }
 
 impl Fixture {
-    pub fn new() -> Fixture {
+    pub(crate) fn new() -> Fixture {
         Fixture::open(Engine::new())
     }
 }
 
 impl<E: Engine> Fixture<E> {
-    pub fn open(engine: E) -> Fixture<E> {
+    pub(crate) fn open(engine: E) -> Fixture<E> {
         Fixture::open_with(engine, OPTIONS)
     }
 
-    pub fn open_with(engine: E, options: Options) -> Fixture<E> {
+    pub(crate) fn open_with(engine: E, options: Options) -> Fixture<E> {
         let backend = Arc::new(engine);
         let (store, writer) = Store::open(E::handle(&backend), options).unwrap();
         Fixture {
@@ -45,16 +45,16 @@ impl<E: Engine> Fixture<E> {
     }
 
     /// Restarts with the flushed data and `batches` more.
-    pub fn crash(&mut self, batches: usize) {
+    pub(crate) fn crash(&mut self, batches: usize) {
         *self = Fixture::open(self.backend.crash(batches));
     }
 
-    pub fn flush(&self) {
+    pub(crate) fn flush(&self) {
         E::handle(&self.backend).flush().unwrap();
     }
 
     /// One put, committed by itself.
-    pub fn put(&mut self, key: &str, value: &str) -> Revision {
+    pub(crate) fn put(&mut self, key: &str, value: &str) -> Revision {
         let mut tx = self.writer.begin();
         tx.put(bytes(key), bytes(value), 0).unwrap();
         let revision = tx.finish();
@@ -63,7 +63,7 @@ impl<E: Engine> Fixture<E> {
     }
 
     /// One delete, committed by itself.
-    pub fn delete(&mut self, key: &str) -> Revision {
+    pub(crate) fn delete(&mut self, key: &str) -> Revision {
         let mut tx = self.writer.begin();
         tx.delete_range(&KeyRange::Single(bytes(key))).unwrap();
         let revision = tx.finish();
@@ -72,14 +72,14 @@ impl<E: Engine> Fixture<E> {
     }
 
     /// Compacts and removes all obsolete versions.
-    pub fn compact(&mut self, revision: Revision) {
+    pub(crate) fn compact(&mut self, revision: Revision) {
         self.writer.compact(revision).unwrap();
         self.writer.commit().unwrap();
         self.remove_obsolete();
     }
 
     /// Removes all obsolete versions and returns their number.
-    pub fn remove_obsolete(&self) -> u64 {
+    pub(crate) fn remove_obsolete(&self) -> u64 {
         loop {
             match self.store.compaction_step(3).unwrap() {
                 Progress::Idle => return 0,
@@ -89,12 +89,12 @@ impl<E: Engine> Fixture<E> {
         }
     }
 
-    pub fn view(&self) -> Arc<View> {
+    pub(crate) fn view(&self) -> Arc<View> {
         self.store.view()
     }
 
     /// Returns the value of `key` at `revision`; 0 means the newest.
-    pub fn value(&self, key: &str, revision: i64) -> Option<String> {
+    pub(crate) fn value(&self, key: &str, revision: i64) -> Option<String> {
         let request = RangeRequest {
             key: bytes(key),
             revision,
@@ -108,6 +108,6 @@ impl<E: Engine> Fixture<E> {
     }
 }
 
-pub fn bytes(text: &str) -> Bytes {
+pub(crate) fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }

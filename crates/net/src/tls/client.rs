@@ -50,7 +50,6 @@ impl Client {
 
     /// Returns the means to end connections whose server certificate loses its trust after the handshake. Call before
     /// [`Client::config`], so that no change of a file is missed.
-    #[doc(hidden)]
     pub fn revocations(&self) -> Result<Revocations, Error> {
         if let Some(revocations) = self.revocations.get() {
             return Ok(revocations.clone());

@@ -45,9 +45,9 @@ fn lacks(file: &pem::File, label: &str) -> String {
 
 /// The certificates that one side presents.
 pub(crate) struct Chain {
-    pub leaf: Certificate,
+    pub(crate) leaf: Certificate,
     /// The leaf and the intermediates. Only the other side needs to understand the intermediates.
-    pub der: Vec<CertificateDer<'static>>,
+    pub(crate) der: Vec<CertificateDer<'static>>,
 }
 
 /// Loads all certificates of a PEM file, at least one.

@@ -27,7 +27,6 @@ pub async fn explain_handshake<T>(handshake: impl Future<Output = io::Result<T>>
 struct Translated(Error);
 
 /// Returns whether a connection has failed because of a certificate: the own one, or that of the other side.
-#[doc(hidden)]
 pub fn is_certificate_error(error: &io::Error) -> bool {
     use AlertDescription::{
         BadCertificate, CertificateExpired, CertificateRequired, CertificateRevoked, CertificateUnknown,

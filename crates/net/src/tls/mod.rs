@@ -32,7 +32,6 @@ pub use go_errors::{explain_handshake, explain_rejection, is_certificate_error, 
 pub use options::{AllowedNames, KeyPairPaths, Options};
 pub use protocol::Protocol;
 pub use provider::library;
-#[doc(hidden)]
 pub use revocation::{RevocableStream, Revocations};
 pub use self_signed::self_signed;
 pub use server::Server;

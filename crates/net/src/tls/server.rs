@@ -44,7 +44,6 @@ impl Server {
     }
 
     /// Returns the means to end connections whose client certificate loses its trust after the handshake.
-    #[doc(hidden)]
     pub fn revocations(&self) -> Revocations {
         self.revocations.clone()
     }

@@ -2,7 +2,6 @@
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of the ledger must detect.
-    #[doc(hidden)]
     pub enum LedgerBug {
         /// Revisions that came in a snapshot are attributed to the user who wrote before and after it.
         RunSpansGap,
@@ -27,7 +26,6 @@ support::seeded_bugs::declare! {
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of the load must detect.
-    #[doc(hidden)]
     pub enum LoadBug {
         /// A ranking grows with each new name.
         NeverPruned,

@@ -39,7 +39,6 @@ mod ranking;
 mod report;
 mod sampler;
 
-#[doc(hidden)]
 pub use {
     authors::SavedAuthor,
     bugs::{LedgerBug, LoadBug},

@@ -46,7 +46,6 @@ impl LeaseClient {
     }
 
     /// Returns the name of the user, which is empty if it is unknown.
-    #[doc(hidden)]
     pub fn user(&self) -> &str {
         &self.user
     }

@@ -37,36 +37,36 @@ support::seeded_bugs::declare! {
 #[derive(Default)]
 pub(crate) struct Effects {
     /// Applied entries, if there is an archive for them.
-    pub entries: Vec<AppliedEntry>,
+    pub(crate) entries: Vec<AppliedEntry>,
     /// Results of the requests that callers on this member wait for.
-    pub responses: Vec<(PendingRequest, RequestResult)>,
+    pub(crate) responses: Vec<(PendingRequest, RequestResult)>,
     /// Changes for watchers, by revision.
-    pub changes: Vec<Arc<RevisionChanges>>,
+    pub(crate) changes: Vec<Arc<RevisionChanges>>,
     /// The revision after these, if it was too large for them.
-    pub large_revision: Option<LargeRevision>,
+    pub(crate) large_revision: Option<LargeRevision>,
     /// Applied index after the batch.
-    pub applied: LogIndex,
+    pub(crate) applied: LogIndex,
     /// Size of the applied commands in bytes.
-    pub bytes: u64,
+    pub(crate) bytes: u64,
     /// Executed operations, for metrics.
-    pub stats: ApplyStats,
+    pub(crate) stats: ApplyStats,
     /// A command exceeded the quota of this member: the NOSPACE alarm must be raised.
-    pub raise_no_space: bool,
+    pub(crate) raise_no_space: bool,
     /// History can be removed.
-    pub compact: bool,
+    pub(crate) compact: bool,
     /// Users or roles may have changed.
-    pub permissions: bool,
+    pub(crate) permissions: bool,
     /// A member has published its attributes, as it does after each start.
-    pub member_started: bool,
+    pub(crate) member_started: bool,
     /// The members, if they changed.
-    pub members: Option<MemberList>,
+    pub(crate) members: Option<MemberList>,
 }
 
 /// Members that this one connects to.
 pub(crate) struct MemberList {
-    pub members: Vec<pb::Member>,
+    pub(crate) members: Vec<pb::Member>,
     /// This member was removed from the cluster.
-    pub is_removed: bool,
+    pub(crate) is_removed: bool,
 }
 
 impl Effects {
@@ -75,7 +75,7 @@ impl Effects {
         FullStoreBug::AppliedWriteFails,
         (caller, result) => (caller, if over_quota { Err(Rejection::NoSpace) } else { result })
     )]
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         request: &Request,
         bytes: u64,
@@ -105,7 +105,12 @@ impl Effects {
 impl MemberList {
     /// Returns the members in `cluster`. Until this member has applied its own addition, the list includes those given
     /// at bootstrap: a new member must reach the others to receive the log.
-    pub fn new(cluster: &Cluster, applied: LogIndex, own: MemberId, initial: &[pb::Member]) -> MemberList {
+    pub(crate) fn new(
+        cluster: &Cluster,
+        applied: LogIndex,
+        own: MemberId,
+        initial: &[pb::Member],
+    ) -> MemberList {
         let mut members: Vec<pb::Member> = cluster
             .listed()
             .map(state_machine::membership::Member::to_pb)
@@ -134,7 +139,7 @@ pub(crate) struct EffectRunner {
 }
 
 impl EffectRunner {
-    pub fn new(node: Arc<Shared>, parts: &Parts) -> EffectRunner {
+    pub(crate) fn new(node: Arc<Shared>, parts: &Parts) -> EffectRunner {
         EffectRunner {
             node,
             leases: parts.leases.clone(),
@@ -146,7 +151,7 @@ impl EffectRunner {
     /// Carries out the effects of a committed batch. The results are sent last, so that a client that got a response can
     /// read its write. Returns empty effects that reuse the memory for the next batch.
     #[seeded_bug(WakeupBug::GrantWakesNoJob, stats.leases_granted > 0 => false)]
-    pub fn run(&mut self, effects: Effects) -> Effects {
+    pub(crate) fn run(&mut self, effects: Effects) -> Effects {
         let Effects {
             mut entries,
             mut responses,
@@ -268,7 +273,7 @@ impl EffectRunner {
     }
 
     /// Reports the members to the connections and to the tasks that depend on them.
-    pub fn announce(&self, members: MemberList) {
+    pub(crate) fn announce(&self, members: MemberList) {
         let node = &self.node;
         support::failpoint::point!("memberBeforeAnnounce");
         node.resources.peers.members_changed(&members.members);

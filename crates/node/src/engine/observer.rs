@@ -20,7 +20,7 @@ pub(crate) struct RaftObserver {
 }
 
 impl RaftObserver {
-    pub fn new(node: &Arc<Shared>, leases: Arc<LeaseState>) -> RaftObserver {
+    pub(crate) fn new(node: &Arc<Shared>, leases: Arc<LeaseState>) -> RaftObserver {
         RaftObserver {
             node: Arc::downgrade(node),
             leases,

@@ -53,7 +53,7 @@ pub(crate) struct NodeStateMachine {
 }
 
 impl NodeStateMachine {
-    pub fn new(
+    pub(crate) fn new(
         node: Arc<Shared>,
         parts: &Parts,
         machine: state_machine::StateMachine,

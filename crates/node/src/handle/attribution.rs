@@ -6,13 +6,11 @@ use parking_lot::Mutex;
 
 impl Handle {
     /// Returns the ledger. Hold its lock briefly, because each write needs it, and take it before the lessor's.
-    #[doc(hidden)]
     pub fn ledger(&self) -> &Mutex<Ledger> {
         &self.node.ledger
     }
 
     /// Returns the evidence about the history that this member has applied.
-    #[doc(hidden)]
     pub fn applied_lineage(&self) -> state_machine::lineage::Lineage {
         self.node.state.lineage(self.applied()).0
     }

@@ -83,7 +83,6 @@ impl Handle {
 
     /// Like [`Handle::stop`], but does not wait for a long entry or job. The process must exit next, because their threads
     /// may still use the store.
-    #[doc(hidden)]
     pub async fn stop_before_exit(&self) {
         self.node.shut_down(Stop::BeforeExit).await;
     }
@@ -142,7 +141,7 @@ impl Handle {
     }
 
     /// Sets the ID that [`Handle::founding`] returns. It can be repeated, but not changed: another ID is logged and ignored.
-    pub fn set_founding(&self, id: u128) {
+    pub(crate) fn set_founding(&self, id: u128) {
         let known = *self.node.founding.get_or_init(|| id);
         if known != id {
             tracing::error!("ignoring the founding ID {id:032x}, because this member has {known:032x}");
@@ -155,7 +154,6 @@ impl Handle {
     }
 
     /// Returns the events of this member that its monitor has not taken yet.
-    #[doc(hidden)]
     pub fn events(&self) -> &model::EventQueue {
         &self.node.events.queue
     }

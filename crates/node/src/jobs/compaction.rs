@@ -19,7 +19,7 @@ pub(crate) struct Compaction {
 }
 
 impl Compaction {
-    pub fn new(node: Arc<Shared>) -> Compaction {
+    pub(crate) fn new(node: Arc<Shared>) -> Compaction {
         Compaction { node, versions: None }
     }
 }

@@ -18,7 +18,7 @@ pub(crate) struct DefragmentAtStart {
 }
 
 impl DefragmentAtStart {
-    pub fn new(node: Arc<Shared>, threshold: u64) -> DefragmentAtStart {
+    pub(crate) fn new(node: Arc<Shared>, threshold: u64) -> DefragmentAtStart {
         DefragmentAtStart {
             node,
             threshold,

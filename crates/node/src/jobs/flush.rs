@@ -26,7 +26,7 @@ pub(crate) struct Flush {
 }
 
 impl Flush {
-    pub fn new(node: Arc<Shared>) -> Flush {
+    pub(crate) fn new(node: Arc<Shared>) -> Flush {
         Flush {
             flushed_at: node.clock.now(),
             requested: false,

@@ -45,12 +45,12 @@ struct Times {
 }
 
 impl Wakeup {
-    pub fn wake(&self) {
+    pub(crate) fn wake(&self) {
         self.wake_by(Duration::ZERO);
     }
 
     /// Asks for a turn at `time` or earlier. Frequent events share one turn in this way.
-    pub fn wake_by(&self, time: Duration) {
+    pub(crate) fn wake_by(&self, time: Duration) {
         let mut times = self.times.lock();
         times.due = Some(times.due.unwrap_or(NEVER).min(time));
         if time < times.sleeps_until {
@@ -60,7 +60,7 @@ impl Wakeup {
     }
 
     /// Wakes the job with a request that [`Wakeup::take_request`] returns. Turns without a request also occur.
-    pub fn request(&self) {
+    pub(crate) fn request(&self) {
         self.requested.store(true, Ordering::Release);
         self.wake();
     }
@@ -81,7 +81,7 @@ impl Wakeup {
     }
 
     /// Blocks until `planned`, or until an earlier turn is asked for.
-    pub fn wait(&self, now: Duration, planned: Duration) {
+    pub(crate) fn wait(&self, now: Duration, planned: Duration) {
         let mut times = self.times.lock();
         times.sleeps_until = times.due.unwrap_or(NEVER).min(planned);
         match times.sleeps_until {
@@ -114,7 +114,7 @@ macro_rules! wakeups {
         }
 
         impl Wakeups {
-            pub fn wake_all(&self) {
+            pub(crate) fn wake_all(&self) {
                 $(Wakeup::wake(&self.$job);)*
             }
         }

@@ -45,7 +45,7 @@ const FALLBACK: Duration = Duration::from_secs(5);
 /// A job and its schedule.
 pub(crate) struct ScheduledJob {
     /// Name of the job's thread.
-    pub name: &'static str,
+    pub(crate) name: &'static str,
     wakeup: Arc<Wakeup>,
     next_turn: Duration,
     pause_max: Duration,
@@ -71,14 +71,14 @@ impl ScheduledJob {
     }
 
     /// Runs one turn if it is due or the job was woken.
-    pub fn run_if_due(&mut self, now: Duration) {
+    pub(crate) fn run_if_due(&mut self, now: Duration) {
         if self.wakeup.begins_turn(now, self.next_turn) {
             self.next_turn = self.job.turn(now);
         }
     }
 
     /// Runs the job on this thread until the node stops.
-    pub fn run(mut self, node: &Shared) {
+    pub(crate) fn run(mut self, node: &Shared) {
         while !node.is_stopping() {
             self.run_if_due(node.clock.now());
             let now = node.clock.now();

@@ -46,7 +46,7 @@ impl FreeSpace {
 }
 
 impl NoSpaceAlarm {
-    pub fn new(node: Arc<NodeInner>) -> NoSpaceAlarm {
+    pub(crate) fn new(node: Arc<NodeInner>) -> NoSpaceAlarm {
         NoSpaceAlarm {
             node,
             next_proposal: Duration::ZERO,

@@ -18,7 +18,7 @@ pub(crate) struct QuotaMeasurement {
 }
 
 impl QuotaMeasurement {
-    pub fn new(node: Arc<Shared>) -> QuotaMeasurement {
+    pub(crate) fn new(node: Arc<Shared>) -> QuotaMeasurement {
         // Counting begins with a write. The first turn can come after those of the start, and no other may follow.
         let mut measurement = Measurement::default();
         let (store, usage) = (&node.state.store, &node.quota_usage);

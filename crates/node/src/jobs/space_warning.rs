@@ -56,7 +56,7 @@ pub(super) fn advice(node: &Shared) -> &'static str {
 }
 
 impl SpaceWarning {
-    pub fn new(node: Arc<Shared>, percent_min: u64) -> SpaceWarning {
+    pub(crate) fn new(node: Arc<Shared>, percent_min: u64) -> SpaceWarning {
         SpaceWarning {
             node,
             schedule: Schedule {

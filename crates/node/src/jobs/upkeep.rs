@@ -22,7 +22,7 @@ pub(crate) struct Upkeep {
 }
 
 impl Upkeep {
-    pub fn new(node: Arc<Shared>) -> Upkeep {
+    pub(crate) fn new(node: Arc<Shared>) -> Upkeep {
         Upkeep {
             node,
             engine_due: Duration::ZERO,

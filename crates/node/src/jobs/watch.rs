@@ -17,7 +17,7 @@ pub(crate) struct WatchCatchUp {
 }
 
 impl WatchCatchUp {
-    pub fn new(node: Arc<Shared>) -> WatchCatchUp {
+    pub(crate) fn new(node: Arc<Shared>) -> WatchCatchUp {
         let auth = node.state.auth();
         WatchCatchUp { node, auth }
     }

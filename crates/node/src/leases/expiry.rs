@@ -63,7 +63,7 @@ impl Job for LeaseExpiry {
 }
 
 impl LeaseExpiry {
-    pub fn new(node: Core, state: Arc<LeaseState>) -> LeaseExpiry {
+    pub(crate) fn new(node: Core, state: Arc<LeaseState>) -> LeaseExpiry {
         LeaseExpiry {
             node,
             state,

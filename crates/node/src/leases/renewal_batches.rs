@@ -18,7 +18,6 @@ const LEASES_MAX: usize = 1000;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of batched renewals must find.
-    #[allow(unreachable_pub, dead_code)]
     pub enum RenewalBug {
         /// A client gets the result for another client's lease.
         WrongPosition,
@@ -31,9 +30,9 @@ support::seeded_bugs::declare! {
 #[derive(Default)]
 pub(crate) struct Renewals {
     /// For clients that renew on a timer, well before their deadline.
-    pub periodic: RenewalBatches,
+    pub(crate) periodic: RenewalBatches,
     /// For clients that wait for the answer, if there are several.
-    pub urgent: RenewalBatches,
+    pub(crate) urgent: RenewalBatches,
     forwarding: AtomicUsize,
 }
 

@@ -21,7 +21,7 @@ pub(crate) struct Revocations {
 
 impl Revocations {
     /// Examines the next committed entries.
-    pub fn add(&self, entries: &[wal::Entry], applied: u64) {
+    pub(crate) fn add(&self, entries: &[wal::Entry], applied: u64) {
         for entry in entries {
             if let Some(lease) = revoked_by(entry) {
                 let mut unapplied = self.unapplied.lock();
@@ -36,7 +36,7 @@ impl Revocations {
     }
 
     /// Examines an entry that followers may commit before this leader does.
-    pub fn add_granted(&self, entry: &wal::Entry, applied: u64) {
+    pub(crate) fn add_granted(&self, entry: &wal::Entry, applied: u64) {
         if let Some(lease) = revoked_by(entry) {
             let mut granted = self.granted.lock();
             let done = granted.partition_point(|(term, index, _)| (*term, *index) <= (entry.term, applied));
@@ -46,7 +46,7 @@ impl Revocations {
     }
 
     /// Returns the index of the last revocation of one of `leases` that was granted in `term` or later.
-    pub fn last_granted(&self, leases: &[LeaseId], term: u64) -> Option<u64> {
+    pub(crate) fn last_granted(&self, leases: &[LeaseId], term: u64) -> Option<u64> {
         let granted = self.granted.lock();
         let mut latest_first = granted.iter().rev();
         let last = latest_first.find(|(since, _, lease)| *since >= term && leases.contains(lease));
@@ -66,7 +66,7 @@ impl Revocations {
     }
 
     /// Returns an index that must be applied before the lessor shows all revocations of `leases` up to `committed`.
-    pub fn index_to_apply(&self, leases: &[LeaseId], committed: u64) -> u64 {
+    pub(crate) fn index_to_apply(&self, leases: &[LeaseId], committed: u64) -> u64 {
         if self.examined.load(Ordering::Acquire) < committed {
             return committed;
         }

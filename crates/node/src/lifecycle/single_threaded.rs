@@ -38,7 +38,6 @@ impl Handle {
 
 impl SingleThreadedNode {
     /// Lets the node apply one more entry, as at the deadline of a stop. [`Handle::halt`] must follow.
-    #[doc(hidden)]
     pub fn leave_backlog(&self) {
         self.node
             .notifiers

@@ -9,7 +9,6 @@ use model::pb::quorate::tokens::{TokensRequest, TokensResponse};
 use model::{Rejection, Request, Response};
 use state_machine::auth::{AuthSnapshot, Credentials, Identity, Principal, password};
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Duration;
 use support::seeded_bugs::seeded_bug;
 
@@ -255,12 +254,8 @@ impl Logins<'_> {
             .await??)
     }
 
-    /// Returns whether users and roles have not changed since [`Handle::auth`](crate::Handle::auth) returned `auth`.
-    pub fn is_current_auth(self, auth: &Arc<AuthSnapshot>) -> bool {
-        self.node.state.is_current_auth(auth)
-    }
-
-    /// Like [`Logins::is_current_auth`], for a caller that must not keep old users and roles in memory.
+    /// Returns whether `auth` still has the current users and roles. The reference is weak, so that a caller keeps no old
+    /// ones in memory.
     pub fn is_current_weak_auth(self, auth: &std::sync::Weak<AuthSnapshot>) -> bool {
         self.node.state.is_current_weak_auth(auth)
     }

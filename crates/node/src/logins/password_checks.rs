@@ -30,8 +30,7 @@ const FAILURE_DELAY: Duration = Duration::from_millis(70);
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of logins must find.
-    #[allow(unreachable_pub, dead_code)]
-    pub enum LoginBug {
+    pub(crate) enum LoginBug {
         /// An address keeps its credit after a miss.
         MissNotCharged,
         /// Each further address is a free guess.

@@ -52,7 +52,7 @@ impl PasswordQueue {
         self.state.lock().streak += 1;
     }
 
-    pub fn new(running_max: usize) -> Arc<PasswordQueue> {
+    pub(crate) fn new(running_max: usize) -> Arc<PasswordQueue> {
         Arc::new(PasswordQueue {
             state: Mutex::new(State {
                 running: 0,
@@ -65,7 +65,7 @@ impl PasswordQueue {
     }
 
     /// Waits for the turn of a check for `user`, requested by the client at `address`.
-    pub async fn acquire(self: &Arc<Self>, address: Option<IpAddr>, user: &str) -> Permit {
+    pub(crate) async fn acquire(self: &Arc<Self>, address: Option<IpAddr>, user: &str) -> Permit {
         let receiver = {
             let mut state = self.state.lock();
             if state.running < state.running_max {

@@ -119,7 +119,7 @@ impl QuotaGauges {
 }
 
 impl NodeCollector {
-    pub fn new(node: &Arc<NodeInner>) -> prometheus::Result<NodeCollector> {
+    pub(crate) fn new(node: &Arc<NodeInner>) -> prometheus::Result<NodeCollector> {
         Ok(NodeCollector {
             node: Arc::downgrade(node),
             gauges: Gauges::new()?,

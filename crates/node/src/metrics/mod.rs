@@ -60,7 +60,7 @@ impl Deref for Metrics {
 
 impl Metrics {
     /// Registers all metrics. Fails if the registry contains one of the names already.
-    pub fn register(
+    pub(crate) fn register(
         options: &Options,
         registry: &prometheus::Registry,
         member: MemberId,
@@ -85,7 +85,12 @@ impl Metrics {
     }
 
     /// Records an applied command.
-    pub fn observe_apply(&self, request: &Request, result: &Result<Response, Rejection>, duration: Duration) {
+    pub(crate) fn observe_apply(
+        &self,
+        request: &Request,
+        result: &Result<Response, Rejection>,
+        duration: Duration,
+    ) {
         let success = matches!(result, Ok(_) | Err(Rejection::Compacted));
         self.applies.of(request)[usize::from(success)].observe(duration.as_secs_f64());
         if let Ok(Response::LeaseGrant(granted)) = result {
@@ -94,20 +99,20 @@ impl Metrics {
     }
 
     /// Records a failed promotion of a learner.
-    pub fn promote_failed(&self, reason: &crate::Error) {
+    pub(crate) fn promote_failed(&self, reason: &crate::Error) {
         self.promotes_failed
             .with_label_values(&[reason.to_string().as_str()])
             .inc();
     }
 
     /// Records a range that was read without the log.
-    pub fn observe_range(&self, success: bool, duration: Duration) {
+    pub(crate) fn observe_range(&self, success: bool, duration: Duration) {
         self.ranges.inc();
         self.range_duration[usize::from(success)].observe(duration.as_secs_f64());
     }
 
     /// Adds the operations of an applied batch.
-    pub fn add_apply_stats(&self, work: ApplyStats) {
+    pub(crate) fn add_apply_stats(&self, work: ApplyStats) {
         self.puts.inc_by(work.puts);
         self.put_bytes.add(work.put_bytes as i64);
         self.deletes.inc_by(work.deletes);

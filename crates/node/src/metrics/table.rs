@@ -15,7 +15,7 @@ macro_rules! metrics {
         }
 
         impl $table {
-            pub fn new() -> prometheus::Result<$table> {
+            pub(crate) fn new() -> prometheus::Result<$table> {
                 let opts = |name, help: &str| prometheus::Opts::new(name, help.trim_start());
                 Ok($table {
                     $($field: metrics!($kind, opts($name, concat!($($help),+)) $(, $argument)*)?,)*

@@ -64,7 +64,7 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    pub fn start(environment: Arc<dyn Environment>) -> Clock {
+    pub(crate) fn start(environment: Arc<dyn Environment>) -> Clock {
         Clock {
             origin: environment.now(),
             environment,
@@ -72,12 +72,12 @@ impl Clock {
     }
 
     /// Returns the time since the node started.
-    pub fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         self.environment.now().saturating_duration_since(self.origin)
     }
 
     /// Returns the time since the Unix epoch.
-    pub fn time_of_day(&self) -> Duration {
+    pub(crate) fn time_of_day(&self) -> Duration {
         self.environment.time_of_day()
     }
 }

@@ -8,7 +8,6 @@ use storage::memory::MemoryBackend;
 
 impl Options {
     /// Returns settings with short timeouts, cheap password hashes and no quota.
-    #[doc(hidden)]
     pub fn for_tests() -> Options {
         Options {
             mvcc: mvcc::Options {
@@ -31,7 +30,6 @@ impl Options {
 
 impl Resources {
     /// Returns resources with a store in memory and the system's clocks.
-    #[doc(hidden)]
     pub fn for_tests(
         data_dir: PathBuf,
         bootstrap: Bootstrap,

@@ -8,7 +8,6 @@ use raft_engine::{Checkpoint, Transport};
 use std::time::Duration;
 
 /// Drops all messages, and fails all requests.
-#[doc(hidden)]
 pub struct NoPeers;
 
 fn no_leader<T: Send + 'static>() -> BoxFuture<Result<T>> {

@@ -56,7 +56,6 @@ pub trait Peers: Send + Sync + 'static {
 
     /// Returns whether the voters at `urls` have accepted the committed addition of `learner`. With `None`, this member's own
     /// limit decides, and `has_room` is that result. Blocks the applier, for a few seconds at most.
-    #[doc(hidden)]
     fn voters_accepted(
         &self,
         cluster: ClusterId,
@@ -108,13 +107,11 @@ pub trait Peers: Send + Sync + 'static {
     }
 
     /// Returns whether [`Peers::tokens`] is implemented.
-    #[doc(hidden)]
     fn can_share_tokens(&self) -> bool {
         false
     }
 
     /// Asks a member for its simple tokens. The response is empty if it does not know the call.
-    #[doc(hidden)]
     fn tokens(&self, member: MemberId, request: TokensRequest) -> BoxFuture<Result<TokensResponse>> {
         let _ = (member, request);
         Box::pin(std::future::ready(Ok(TokensResponse::default())))

@@ -111,14 +111,14 @@ impl Bootstrap {
     }
 
     /// Returns the id of the cluster.
-    pub fn cluster(&self) -> ClusterId {
+    pub(crate) fn cluster(&self) -> ClusterId {
         match self {
             Bootstrap::New { cluster, .. } | Bootstrap::Join { cluster, .. } => *cluster,
         }
     }
 
     /// Returns the members known before the log is applied.
-    pub fn members(&self) -> &[pb::etcdserverpb::Member] {
+    pub(crate) fn members(&self) -> &[pb::etcdserverpb::Member] {
         match self {
             Bootstrap::New { members, .. } | Bootstrap::Join { members, .. } => members,
         }

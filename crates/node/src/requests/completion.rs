@@ -60,7 +60,7 @@ impl Completion {
 
 impl CompletionQueue {
     /// Queues completions for tasks of this thread. Can be called from any thread.
-    pub fn push(&self, completions: &mut Vec<Completion>) {
+    pub(crate) fn push(&self, completions: &mut Vec<Completion>) {
         let mut queued = self.completions.lock();
         if self.closed.load(Ordering::Relaxed) {
             drop(queued);
@@ -76,7 +76,7 @@ impl CompletionQueue {
 
     /// Proposes an entry at the end of the current poll. If raft rejects it, the pending request gets the error. Call
     /// only from the thread of this queue.
-    pub fn propose(&self, id: u64, entry: Bytes) {
+    pub(crate) fn propose(&self, id: u64, entry: Bytes) {
         let mut requests = self.requests.lock();
         let first = requests.proposals.is_empty() && requests.readers.is_empty();
         requests.proposals.push((id, entry));
@@ -88,7 +88,7 @@ impl CompletionQueue {
 
     /// Requests a read barrier at the end of the current poll; one ReadIndex serves all requests of the poll. Call only
     /// from the thread of this queue.
-    pub fn read_index(&self, reader: Waiter<ReadIndexResult>) {
+    pub(crate) fn read_index(&self, reader: Waiter<ReadIndexResult>) {
         let mut requests = self.requests.lock();
         let first = requests.proposals.is_empty() && requests.readers.is_empty();
         requests.readers.push(reader);
@@ -99,7 +99,7 @@ impl CompletionQueue {
     }
 
     /// Serves the queue until the future is dropped.
-    pub async fn run(self: &Arc<Self>, engine: &raft_engine::Handle, pending: &PendingRequests) {
+    pub(crate) async fn run(self: &Arc<Self>, engine: &raft_engine::Handle, pending: &PendingRequests) {
         loop {
             self.wakeup.notified().await;
             self.drain(engine, pending);
@@ -122,7 +122,7 @@ impl CompletionQueue {
         completions.into_iter().for_each(Completion::deliver);
     }
 
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         let completions = {
             let mut completions = self.completions.lock();
             self.closed.store(true, Ordering::Relaxed);
@@ -165,7 +165,7 @@ pub(crate) struct CompletionBatch {
 
 impl CompletionBatch {
     /// Adds a completion. Without a queue it is delivered immediately.
-    pub fn add(&mut self, queue: Option<Arc<CompletionQueue>>, completion: Completion) {
+    pub(crate) fn add(&mut self, queue: Option<Arc<CompletionQueue>>, completion: Completion) {
         let Some(queue) = queue else {
             return completion.deliver();
         };
@@ -181,7 +181,7 @@ impl CompletionBatch {
 
     /// Pushes the added completions to their queues. Keeps the groups, because the next batch is for the same few
     /// threads.
-    pub fn push_all(&mut self) {
+    pub(crate) fn push_all(&mut self) {
         for (queue, completions) in &mut self.queues {
             if !completions.is_empty() {
                 queue.push(completions);

@@ -19,7 +19,7 @@ pub(crate) struct Voter<'a>(&'a Core);
 impl Core {
     /// Fails unless this member votes.
     #[seeded_bug(GuestBug::LearnerProposes, self.votes() => true)]
-    pub fn as_voter(&self) -> Result<Voter<'_>, Rejection> {
+    pub(crate) fn as_voter(&self) -> Result<Voter<'_>, Rejection> {
         match self.votes() {
             true => Ok(Voter(self)),
             false => Err(Rejection::NotSupportedForLearner),
@@ -27,7 +27,7 @@ impl Core {
     }
 
     /// Publishes the name and the client URLs of this member.
-    pub async fn publish_attributes(&self) -> Result<Response> {
+    pub(crate) async fn publish_attributes(&self) -> Result<Response> {
         let request = Request::ClusterMemberAttrSet(ClusterMemberAttrSetRequest {
             member_id: self.member.0,
             member_attributes: Some(Attributes {
@@ -39,7 +39,7 @@ impl Core {
     }
 
     /// Lists the alarms through the log. That changes nothing, and every version can apply it.
-    pub async fn propose_no_op(&self) -> Result<Response> {
+    pub(crate) async fn propose_no_op(&self) -> Result<Response> {
         self.propose_as(Request::Alarm(AlarmRequest::default()), &self.own_caller())
             .await
     }
@@ -57,12 +57,12 @@ impl Core {
 
 impl Voter<'_> {
     /// Proposes a request, and waits for its result.
-    pub async fn propose(self, request: Request) -> Result<Response> {
+    pub(crate) async fn propose(self, request: Request) -> Result<Response> {
         self.0.propose_as(request, &self.0.own_caller()).await
     }
 
     /// Like [`Voter::propose`], but only while this member is leader of `term`.
-    pub async fn propose_as_leader(self, term: u64, request: Request) -> Result<Response> {
+    pub(crate) async fn propose_as_leader(self, term: u64, request: Request) -> Result<Response> {
         let mut pending = self.0.requests.register(None, None);
         let (entry, started) = (self.encode(pending.id, request), self.0.clock.now());
         self.0
@@ -73,13 +73,13 @@ impl Voter<'_> {
     }
 
     /// Proposes requests without waiting for their results.
-    pub fn submit(self, requests: impl IntoIterator<Item = Request>) -> Result<(), Rejection> {
+    pub(crate) fn submit(self, requests: impl IntoIterator<Item = Request>) -> Result<(), Rejection> {
         let entries = requests.into_iter().map(|request| self.encode(0, request));
         self.0.engine.propose(entries.collect()).map_err(to_rejection)
     }
 
     /// Like [`Voter::submit`], but only while this member is leader of `term`.
-    pub fn submit_as_leader(self, term: u64, requests: Vec<Request>) -> Result<(), Rejection> {
+    pub(crate) fn submit_as_leader(self, term: u64, requests: Vec<Request>) -> Result<(), Rejection> {
         let entries = requests.into_iter().map(|request| self.encode(0, request));
         self.0
             .engine

@@ -30,12 +30,12 @@ type Shard = HashMap<u64, PendingRequest, BuildHasherDefault<RequestIdHasher>>;
 
 /// Destination of the result of a request.
 pub(crate) struct PendingRequest {
-    pub waiter: Waiter<RequestResult>,
+    pub(crate) waiter: Waiter<RequestResult>,
     /// Completion queue of the thread that the caller waits on, if it has one.
-    pub queue: Option<Arc<CompletionQueue>>,
+    pub(crate) queue: Option<Arc<CompletionQueue>>,
     /// Is charged for the ranges in the response.
-    pub memory: Option<Arc<dyn ReadMemory>>,
-    pub patience: Patience,
+    pub(crate) memory: Option<Arc<dyn ReadMemory>>,
+    pub(crate) patience: Patience,
 }
 
 /// Hashes ids that are mostly sequential: a multiplication spreads them well enough.
@@ -61,12 +61,12 @@ impl Hasher for RequestIdHasher {
 /// A registered request. Dropping the guard unregisters it: the caller no longer waits.
 pub(crate) struct RequestGuard<'a> {
     requests: &'a PendingRequests,
-    pub id: u64,
+    pub(crate) id: u64,
     receiver: oneshot::Receiver<RequestResult>,
 }
 
 impl PendingRequests {
-    pub fn new(member: MemberId, time_of_day: Duration) -> PendingRequests {
+    pub(crate) fn new(member: MemberId, time_of_day: Duration) -> PendingRequests {
         let millis = time_of_day.as_millis() as u64;
         let first = (member.0 << 48) | ((millis << 24) >> 16);
         PendingRequests {
@@ -76,11 +76,11 @@ impl PendingRequests {
     }
 
     /// Returns a new unique id.
-    pub fn next_id(&self) -> u64 {
+    pub(crate) fn next_id(&self) -> u64 {
         self.next.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    pub fn register(
+    pub(crate) fn register(
         &self,
         queue: Option<Arc<CompletionQueue>>,
         memory: Option<Arc<dyn ReadMemory>>,
@@ -102,13 +102,13 @@ impl PendingRequests {
     }
 
     /// Registers a request with a new id. The caller must [`take`](Self::take) it when it no longer waits.
-    pub fn insert(&self, id: u64, request: PendingRequest) {
+    pub(crate) fn insert(&self, id: u64, request: PendingRequest) {
         self.shard(id).lock().insert(id, request);
     }
 
     /// Removes and returns a pending request; `None` if no caller on this member waits for it. Send the result only
     /// after the effect is published.
-    pub fn take(&self, id: u64) -> Option<PendingRequest> {
+    pub(crate) fn take(&self, id: u64) -> Option<PendingRequest> {
         self.shard(id).lock().remove(&id)
     }
 
@@ -118,13 +118,13 @@ impl PendingRequests {
 
     /// Returns whether the caller of an entry that is not in the log yet has given up. An entry without a caller is
     /// never abandoned.
-    pub fn is_abandoned(&self, entry: &Bytes) -> bool {
+    pub(crate) fn is_abandoned(&self, entry: &Bytes) -> bool {
         Command::decode(entry.clone()).is_ok_and(|command| command.id != 0 && !self.contains(command.id))
     }
 
     /// Fails the client's request in an entry that will never be committed, with `no leader`. Returns false if the entry
     /// is not from a client that can leave: background tasks prefer to wait for a leader.
-    pub fn withdraw(&self, entry: &Bytes) -> bool {
+    pub(crate) fn withdraw(&self, entry: &Bytes) -> bool {
         let Ok(command) = Command::decode(entry.clone()) else {
             return false;
         };
@@ -142,7 +142,7 @@ impl PendingRequests {
     }
 
     /// Fails the request in an entry. Returns false if no caller waits for it.
-    pub fn fail(&self, entry: &Bytes, rejection: Rejection) -> bool {
+    pub(crate) fn fail(&self, entry: &Bytes, rejection: Rejection) -> bool {
         let command = Command::decode(entry.clone());
         let request = command.ok().and_then(|command| self.take(command.id));
         request
@@ -151,12 +151,12 @@ impl PendingRequests {
     }
 
     /// Returns the number of pending requests.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.shards.iter().map(|shard| shard.lock().len()).sum()
     }
 
     /// Fails all pending requests with `server stopped`.
-    pub fn fail_all(&self) {
+    pub(crate) fn fail_all(&self) {
         for shard in &self.shards {
             for (_, waiting) in shard.lock().drain() {
                 waiting.waiter.send(Err(Rejection::Stopped));
@@ -171,7 +171,7 @@ impl PendingRequests {
 
 impl RequestGuard<'_> {
     /// Waits for the result; returns `None` if the node dropped the request.
-    pub async fn result(&mut self) -> Option<RequestResult> {
+    pub(crate) async fn result(&mut self) -> Option<RequestResult> {
         (&mut self.receiver).await.ok()
     }
 }
@@ -192,12 +192,12 @@ pub(crate) struct AppliedIndexWaiters {
 }
 
 impl AppliedIndexWaiters {
-    pub fn get(&self) -> LogIndex {
+    pub(crate) fn get(&self) -> LogIndex {
         LogIndex(self.applied.load(Ordering::Acquire))
     }
 
     /// Sets the applied index and wakes the tasks that wait for it. Call after the effects are published.
-    pub fn advance(&self, index: u64) {
+    pub(crate) fn advance(&self, index: u64) {
         self.applied.store(index, Ordering::Release);
         let ready = {
             let mut waiting = self.waiting.lock();
@@ -214,7 +214,7 @@ impl AppliedIndexWaiters {
 
     /// Returns a receiver that resolves when `index` is applied, or fails if the node stops before; `None` if it is
     /// applied already.
-    pub fn wait(&self, index: u64) -> Option<oneshot::Receiver<()>> {
+    pub(crate) fn wait(&self, index: u64) -> Option<oneshot::Receiver<()>> {
         let mut waiting = self.waiting.lock();
         // Check under the lock: `advance` stores the index first and takes the lock afterwards.
         if self.applied.load(Ordering::Acquire) >= index {
@@ -236,7 +236,7 @@ impl AppliedIndexWaiters {
     }
 
     /// Fails all waiting tasks.
-    pub fn fail_all(&self) {
+    pub(crate) fn fail_all(&self) {
         self.waiting.lock().clear();
     }
 }

@@ -24,7 +24,7 @@ impl Drop for QueueGuard {
 
 impl Core {
     /// Returns the queue of the current thread, if it has one for this node.
-    pub fn completion_queue(&self) -> Option<Arc<CompletionQueue>> {
+    pub(crate) fn completion_queue(&self) -> Option<Arc<CompletionQueue>> {
         QUEUE.with_borrow(|queue| {
             let (node, queue) = queue.as_ref()?;
             std::ptr::eq(node.as_ptr(), &*self.shared).then(|| queue.clone())
@@ -32,7 +32,7 @@ impl Core {
     }
 
     /// Runs the completion queue of the current thread until dropped. The thread's runtime must be single-threaded.
-    pub async fn run_completion_queue(&self) {
+    pub(crate) async fn run_completion_queue(&self) {
         let guard = QueueGuard(Arc::default());
         QUEUE.set(Some((Arc::downgrade(&self.shared), guard.0.clone())));
         guard.0.run(&self.engine, &self.requests).await;

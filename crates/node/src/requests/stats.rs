@@ -180,12 +180,12 @@ struct ApplyTime {
 }
 
 impl ApplyTimes {
-    pub fn new() -> Box<ApplyTimes> {
+    pub(crate) fn new() -> Box<ApplyTimes> {
         Box::new(ApplyTimes(std::array::from_fn(|_| ApplyTime::default())))
     }
 
     /// Records the time of a request. Called by the apply thread only.
-    pub fn set(&self, id: u64, at: Duration) {
+    pub(crate) fn set(&self, id: u64, at: Duration) {
         let slot = &self.0[id as usize % APPLY_TIMES];
         // The id is invalid while the time changes.
         slot.id.store(0, Ordering::Release);

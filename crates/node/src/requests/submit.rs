@@ -20,13 +20,13 @@ const SLOW_READ: Duration = Duration::from_millis(500);
 
 impl Core {
     /// Proposes a request of a client and waits for its result.
-    pub async fn propose(&self, request: Request, caller: &Caller) -> Result<Response> {
+    pub(crate) async fn propose(&self, request: Request, caller: &Caller) -> Result<Response> {
         self.check_request(&request, caller.principal())?;
         self.propose_as(request, caller).await
     }
 
     /// Runs the checks that precede the proposal of a client's request.
-    pub fn check_request(&self, request: &Request, mut principal: Principal<'_>) -> Result<()> {
+    pub(crate) fn check_request(&self, request: &Request, mut principal: Principal<'_>) -> Result<()> {
         // Without a login, a learner could serve nothing while authentication is enabled.
         if !matches!(request, Request::Authenticate(_)) {
             self.require_voter_or_replica()?;
@@ -50,7 +50,7 @@ impl Core {
 
     /// Returns the error that a request would get before or after its proposal, as far as its caller, its size and the free
     /// space decide. Neither proposes it nor raises an alarm.
-    pub fn rehearse(&self, request: Request, caller: &Caller) -> Result<()> {
+    pub(crate) fn rehearse(&self, request: Request, caller: &Caller) -> Result<()> {
         self.require_voter_or_replica()?;
         let command = Command {
             id: self.requests.next_id(),
@@ -106,7 +106,7 @@ impl Core {
     }
 
     /// Waits for the result of a request proposed at `started`.
-    pub async fn await_response(
+    pub(crate) async fn await_response(
         &self,
         pending: &mut crate::requests::pending::RequestGuard<'_>,
         started: Duration,
@@ -119,7 +119,7 @@ impl Core {
     }
 
     /// Rejects a log entry that is too large.
-    pub fn check_entry(&self, entry: &Bytes) -> Result<(), Rejection> {
+    pub(crate) fn check_entry(&self, entry: &Bytes) -> Result<(), Rejection> {
         match entry.len() > self.options.request_bytes_max {
             true => Err(Rejection::RequestTooLarge),
             false => Ok(()),
@@ -157,7 +157,7 @@ impl Core {
     }
 
     /// Counts a proposal that timed out, and returns the most likely reason.
-    pub fn proposal_timed_out(&self, started: Duration) -> Error {
+    pub(crate) fn proposal_timed_out(&self, started: Duration) -> Error {
         self.metrics.proposals_failed.inc();
         if self.leadership.leaderless_since(started) {
             return Error::DeadlineExceeded;
@@ -197,7 +197,7 @@ impl Core {
     /// Waits until everything committed before the call is applied on this member.
     #[seeded_bug(SeededBug::ReadWithoutBarrier, return Ok(()))]
     #[seeded_bug(SiteBug::ReadWithoutBarrier, if self.is_replica() { return Ok(()) })]
-    pub async fn read_barrier(&self) -> Result<(), Rejection> {
+    pub(crate) async fn read_barrier(&self) -> Result<(), Rejection> {
         let started = self.clock.now();
         let barrier = async {
             loop {
@@ -216,7 +216,11 @@ impl Core {
     }
 
     /// Requests a read index. `queue` is that of the current thread, if it has one.
-    pub fn request_read_index(&self, queue: Option<&CompletionQueue>, reader: Waiter<ReadIndexResult>) {
+    pub(crate) fn request_read_index(
+        &self,
+        queue: Option<&CompletionQueue>,
+        reader: Waiter<ReadIndexResult>,
+    ) {
         match queue {
             Some(queue) => queue.read_index(reader),
             None => self
@@ -226,7 +230,7 @@ impl Core {
     }
 
     /// Returns the outcome of a read barrier that began at `started`. The result is `None` after the request timeout.
-    pub fn end_read_barrier(
+    pub(crate) fn end_read_barrier(
         &self,
         started: Duration,
         result: Option<ReadIndexResult>,

@@ -31,7 +31,7 @@ pub(crate) enum Arrival {
 
 impl Waiter<RequestResult> {
     /// Passes the result on. It is dropped if its receiver has given up.
-    pub fn send(self, result: RequestResult) {
+    pub(crate) fn send(self, result: RequestResult) {
         match self {
             Waiter::Task(sender) => drop(sender.send(result)),
             Waiter::Inbox(inbox, number) => inbox.push(Arrival::Applied(number, result)),
@@ -41,7 +41,7 @@ impl Waiter<RequestResult> {
 
 impl Waiter<ReadIndexResult> {
     /// Passes the result on. It is dropped if its receiver has given up.
-    pub fn send(self, result: ReadIndexResult) {
+    pub(crate) fn send(self, result: ReadIndexResult) {
         match self {
             Waiter::Task(sender) => drop(sender.send(result)),
             Waiter::Inbox(inbox, number) => inbox.push(Arrival::Confirmed(number, result)),
@@ -67,7 +67,7 @@ impl Inbox {
     }
 
     /// Lets the task poll once more.
-    pub fn wake(&self) {
+    pub(crate) fn wake(&self) {
         Self::wake_task(self.0.lock());
     }
 
@@ -82,7 +82,7 @@ impl Inbox {
 
     /// Exchanges the results for the empty vector `taken`, so that its memory is used again. If there are none,
     /// registers the task of `cx`.
-    pub fn take(&self, taken: &mut Vec<Arrival>, cx: &mut Context<'_>) {
+    pub(crate) fn take(&self, taken: &mut Vec<Arrival>, cx: &mut Context<'_>) {
         let mut arrivals = self.0.lock();
         if arrivals.results.is_empty() {
             arrivals.waker = Some(cx.waker().clone());

@@ -14,7 +14,7 @@ use support::seeded_bugs::seeded_bug;
 
 impl Shared {
     /// Records a request that announces a compaction, if its client may compact. Returns whether it has.
-    pub fn note_compactor(&self, request: &Request, principal: Principal<'_>) -> bool {
+    pub(crate) fn note_compactor(&self, request: &Request, principal: Principal<'_>) -> bool {
         let compacts = announces_compaction(request) && self.state.auth().require_root(principal).is_ok();
         if compacts {
             self.compactor.announce();
@@ -24,7 +24,7 @@ impl Shared {
 
     /// Returns whether a write beyond the quota of this member fails, and raises the alarm.
     #[seeded_bug(GuestBug::LearnerRejectsWrites, return true)]
-    pub fn enforces_quota(&self) -> bool {
+    pub(crate) fn enforces_quota(&self) -> bool {
         self.votes()
             && !((self.quota.is_inherited() || self.options.is_replica)
                 && self.resources.peers.has_etcd_members())

@@ -24,7 +24,7 @@ pub(crate) struct Growth {
 
 impl Growth {
     /// Records the size at `now`.
-    pub fn record(&mut self, now: Duration, size: u64) {
+    pub(crate) fn record(&mut self, now: Duration, size: u64) {
         // After a defragmentation, the growth before it says nothing.
         if self.samples.back().is_some_and(|(_, last)| size < *last) {
             self.samples.clear();
@@ -40,7 +40,7 @@ impl Growth {
 
     /// Returns the time until the size reaches `quota` if it keeps growing as in the recorded time. `None` if it does not
     /// grow, or if less than a minute is recorded.
-    pub fn time_until(&self, quota: u64, now: Duration, size: u64) -> Option<Duration> {
+    pub(crate) fn time_until(&self, quota: u64, now: Duration, size: u64) -> Option<Duration> {
         let (start, before) = *self.samples.front()?;
         let passed = now.saturating_sub(start);
         let grown = size.saturating_sub(before);
@@ -58,8 +58,8 @@ impl Growth {
 /// A prefix and its share of the written bytes, in percent.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct PrefixShare {
-    pub prefix: Bytes,
-    pub percent: u64,
+    pub(crate) prefix: Bytes,
+    pub(crate) percent: u64,
 }
 
 impl fmt::Display for PrefixShare {

@@ -133,7 +133,7 @@ pub(crate) struct Space {
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of a disk must find.
-    pub enum DiskBug {
+    pub(crate) enum DiskBug {
         /// History is discarded although it takes almost no space.
         CompressionIgnored,
         /// Live keys that compress well let a history that doesn't fill the disk.

@@ -17,7 +17,7 @@ pub(crate) fn available_below(quota: u64) -> u64 {
 
 support::seeded_bugs::declare! {
     /// Bugs in quotas and in the recovery of a full store, which the model in `quotas/simulation.rs` must find.
-    pub enum SpaceBug {
+    pub(crate) enum SpaceBug {
         /// The history of a quota has no limit.
         HistoryUnlimited,
         /// The history from before the start does not count.

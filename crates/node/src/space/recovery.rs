@@ -36,7 +36,7 @@ pub(crate) struct Compactor {
 
 impl Compactor {
     /// Records an announcement by a client that has the permission to compact.
-    pub fn announce(&self) {
+    pub(crate) fn announce(&self) {
         self.announced.store(true, Ordering::Relaxed);
     }
 
@@ -50,7 +50,7 @@ impl Compactor {
     #[seeded_bug(SpaceBug::IgnoresCompactorKey, has_key => false)]
     #[seeded_bug(SpaceBug::CompactsUnasked, self.announced.load(..) => true)]
     #[seeded_bug(SpaceBug::CompactsLiveStore, live > available_below(quota) => false)]
-    pub fn next_target(
+    pub(crate) fn next_target(
         &self,
         store: &Store,
         quota: u64,

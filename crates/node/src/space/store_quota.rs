@@ -11,23 +11,23 @@ pub(crate) struct StoreQuota {
 }
 
 impl StoreQuota {
-    pub fn new(bytes: Option<u64>, is_inherited: bool) -> StoreQuota {
+    pub(crate) fn new(bytes: Option<u64>, is_inherited: bool) -> StoreQuota {
         StoreQuota {
             bytes: AtomicU64::new(bytes.unwrap_or(UNLIMITED)),
             is_inherited: AtomicBool::new(is_inherited),
         }
     }
 
-    pub fn bytes(&self) -> Option<u64> {
+    pub(crate) fn bytes(&self) -> Option<u64> {
         Some(self.bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes != UNLIMITED)
     }
 
-    pub fn inherit(&self, bytes: Option<u64>) {
+    pub(crate) fn inherit(&self, bytes: Option<u64>) {
         self.is_inherited.store(true, Ordering::Relaxed);
         self.bytes.store(bytes.unwrap_or(UNLIMITED), Ordering::Relaxed);
     }
 
-    pub fn is_inherited(&self) -> bool {
+    pub(crate) fn is_inherited(&self) -> bool {
         self.is_inherited.load(Ordering::Relaxed)
     }
 }

@@ -17,10 +17,10 @@ const APPLY_LAG_MAX: u64 = 5000;
 /// [`Shared`] state, to which it dereferences. It has no way to reach a part.
 #[derive(Clone)]
 pub(crate) struct Core {
-    pub shared: Arc<Shared>,
-    pub engine: raft_engine::Handle,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) engine: raft_engine::Handle,
     /// Set if the node has no threads of its own: blocking work then runs inline.
-    pub single_threaded: bool,
+    pub(crate) single_threaded: bool,
 }
 
 impl Deref for Core {
@@ -32,11 +32,11 @@ impl Deref for Core {
 }
 
 impl Core {
-    pub fn leads(&self) -> bool {
+    pub(crate) fn leads(&self) -> bool {
         self.engine.leader() == self.member.0
     }
 
-    pub fn leader(&self) -> Option<MemberId> {
+    pub(crate) fn leader(&self) -> Option<MemberId> {
         match self.engine.leader() {
             0 => None,
             leader => Some(MemberId(leader)),
@@ -44,7 +44,7 @@ impl Core {
     }
 
     /// Returns cluster and member id, current revision and raft term.
-    pub fn header(&self) -> pb::ResponseHeader {
+    pub(crate) fn header(&self) -> pb::ResponseHeader {
         pb::ResponseHeader {
             cluster_id: self.cluster.0,
             member_id: self.member.0,
@@ -54,7 +54,7 @@ impl Core {
     }
 
     /// Transfers leadership to `target`, and waits until `target` is leader.
-    pub async fn transfer_leader(&self, target: MemberId) -> Result<(), Rejection> {
+    pub(crate) async fn transfer_leader(&self, target: MemberId) -> Result<(), Rejection> {
         let (sender, receiver) = tokio::sync::oneshot::channel();
         let done = Box::new(move |result: Result<(), TransferError>| {
             let _ = sender.send(result);
@@ -71,7 +71,10 @@ impl Core {
     }
 
     /// Runs blocking work on a thread where it delays no other requests.
-    pub async fn blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
+    pub(crate) async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T> {
         if self.single_threaded {
             return Ok(work());
         }
@@ -82,7 +85,7 @@ impl Core {
 
     /// Like [`Core::blocking`], but skips the work if the caller has gone before a thread is free. Otherwise clients
     /// that cancel and repeat large reads would fill the queue of these threads.
-    pub async fn blocking_read<T: Send + 'static>(
+    pub(crate) async fn blocking_read<T: Send + 'static>(
         &self,
         read: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
@@ -96,7 +99,7 @@ impl Core {
 
     /// Rejects new requests while this member applies entries so late that they would probably time out. Its clients can
     /// then use another member. A shorter lag only delays them, and the leader slows down if a majority lags.
-    pub fn check_apply_lag(&self) -> Result<(), Rejection> {
+    pub(crate) fn check_apply_lag(&self) -> Result<(), Rejection> {
         if self.apply_lag() > APPLY_LAG_MAX && self.engine.apply_delay() > self.request_timeout() / 2 {
             return Err(Rejection::TooManyRequests);
         }
@@ -104,19 +107,19 @@ impl Core {
     }
 
     /// Returns the number of entries that are committed but not yet applied.
-    pub fn apply_lag(&self) -> u64 {
+    pub(crate) fn apply_lag(&self) -> u64 {
         self.engine.committed().saturating_sub(self.engine.applied())
     }
 
     /// Extends the leader lease: a quorum followed this leader at `at`, the time at which the confirmation was
     /// requested.
-    pub fn extend_leader_lease(&self, at: Duration) {
+    pub(crate) fn extend_leader_lease(&self, at: Duration) {
         self.leader_lease.lock().extend(at);
     }
 
     /// Returns whether a quorum followed this leader within an eighth of an election timeout. If another leader has been
     /// elected since, it gives every lease more time than this one can promise, even if its clock is four times as fast.
-    pub fn has_leader_lease(&self) -> bool {
+    pub(crate) fn has_leader_lease(&self) -> bool {
         let (suspended, length) = (
             self.resources.environment.suspended(),
             self.options.election_timeout / 8,

@@ -24,7 +24,7 @@ struct Failure {
 
 impl FailingWork {
     /// Records an attempt, with the message for the operator if it has failed.
-    pub fn record(&self, work: Work, failure: Option<String>, at: Duration) {
+    pub(crate) fn record(&self, work: Work, failure: Option<String>, at: Duration) {
         let mut failures = self.0.lock();
         let is_repeated = failures
             .remove(&work)
@@ -41,7 +41,7 @@ impl FailingWork {
         }));
     }
 
-    pub fn messages(&self, now: Duration) -> Vec<String> {
+    pub(crate) fn messages(&self, now: Duration) -> Vec<String> {
         let failures = self.0.lock();
         let lasting = failures
             .values()

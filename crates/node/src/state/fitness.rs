@@ -13,16 +13,16 @@ pub(crate) enum Problem {
 
 #[derive(Default)]
 pub(crate) struct Fitness {
-    pub disks_lag: bool,
+    pub(crate) disks_lag: bool,
     /// Concerns only the operator: the member serves from memory until its disks lag.
-    pub is_log_stalled: bool,
-    pub is_behind_leader: bool,
+    pub(crate) is_log_stalled: bool,
+    pub(crate) is_behind_leader: bool,
     /// The messages for the operator.
-    pub problems: BTreeMap<Problem, String>,
+    pub(crate) problems: BTreeMap<Problem, String>,
 }
 
 impl Fitness {
-    pub fn findings(&self) -> Vec<Finding> {
+    pub(crate) fn findings(&self) -> Vec<Finding> {
         let lag = (self.disks_lag || self.is_behind_leader)
             .then(|| Kind::Lagging.found("it lags so far behind that it refuses requests"));
         self.problems
@@ -32,7 +32,7 @@ impl Fitness {
             .collect()
     }
 
-    pub fn set_problem(&mut self, problem: Problem, message: Option<String>) {
+    pub(crate) fn set_problem(&mut self, problem: Problem, message: Option<String>) {
         if let Some(reason) = message {
             if self.problems.insert(problem, reason.clone()).is_none() {
                 tracing::error!(

@@ -11,16 +11,16 @@ pub(crate) struct Latch {
 }
 
 impl Latch {
-    pub fn set(&self) {
+    pub(crate) fn set(&self) {
         self.is_set.store(true, Ordering::SeqCst);
         self.waiters.notify_waiters();
     }
 
-    pub fn is_set(&self) -> bool {
+    pub(crate) fn is_set(&self) -> bool {
         self.is_set.load(Ordering::SeqCst)
     }
 
-    pub async fn wait(&self) {
+    pub(crate) async fn wait(&self) {
         let notified = self.waiters.notified();
         if !self.is_set() {
             notified.await;

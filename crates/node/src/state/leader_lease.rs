@@ -19,12 +19,12 @@ pub(crate) struct LeaderLease {
 
 impl LeaderLease {
     /// Records a confirmation that was requested at `at`.
-    pub fn extend(&mut self, at: Duration) {
+    pub(crate) fn extend(&mut self, at: Duration) {
         self.confirmed = self.confirmed.max(at);
     }
 
     /// Returns whether the last confirmation is younger than `length`, including time in suspension.
-    pub fn holds(&mut self, now: Duration, suspended: Duration, length: Duration) -> bool {
+    pub(crate) fn holds(&mut self, now: Duration, suspended: Duration, length: Duration) -> bool {
         if suspended > self.suspended + SUSPENSION_MIN {
             self.suspended = suspended;
             self.resumed = now;

@@ -15,9 +15,9 @@ pub(crate) struct LeadershipState {
     /// A `watch` wakes its receivers in random order, which the simulator cannot repeat.
     changed: Notify,
     /// Whether this member is far behind the leader, or otherwise unfit to serve.
-    pub lagging: watch::Sender<bool>,
+    pub(crate) lagging: watch::Sender<bool>,
     /// Whether calls cannot reach the leader, although Raft messages do.
-    pub is_unreachable: watch::Sender<bool>,
+    pub(crate) is_unreachable: watch::Sender<bool>,
 }
 
 #[derive(Clone, Copy)]
@@ -32,7 +32,7 @@ struct State {
 }
 
 impl LeadershipState {
-    pub fn new(clock: Clock) -> LeadershipState {
+    pub(crate) fn new(clock: Clock) -> LeadershipState {
         let state = State {
             role: Role::Follower,
             term: 0,
@@ -51,7 +51,7 @@ impl LeadershipState {
     }
 
     /// Records a change. Returns whether a new leader is known.
-    pub fn update(&self, change: &LeaderChange) -> bool {
+    pub(crate) fn update(&self, change: &LeaderChange) -> bool {
         let now = self.clock.now();
         let leader = (change.leader != 0).then_some(MemberId(change.leader));
         let new_leader = {
@@ -78,18 +78,18 @@ impl LeadershipState {
     }
 
     /// Returns the term that this member leads in, or `None` if it is not leader.
-    pub fn leading_term(&self) -> Option<u64> {
+    pub(crate) fn leading_term(&self) -> Option<u64> {
         let state = self.state.lock();
         (state.role == Role::Leader).then_some(state.term)
     }
 
     /// Returns the time at which the last known leader was elected.
-    pub fn elected_at(&self) -> Option<Duration> {
+    pub(crate) fn elected_at(&self) -> Option<Duration> {
         self.state.lock().elected_at
     }
 
     /// Returns whether no leader has been known since `start` or earlier.
-    pub fn leaderless_since(&self, start: Duration) -> bool {
+    pub(crate) fn leaderless_since(&self, start: Duration) -> bool {
         self.state
             .lock()
             .leaderless_since
@@ -97,12 +97,12 @@ impl LeadershipState {
     }
 
     /// Completes at the first change of the leader after this call.
-    pub fn changed(&self) -> Notified<'_> {
+    pub(crate) fn changed(&self) -> Notified<'_> {
         self.changed.notified()
     }
 
     /// Subscribes to changes of the leader.
-    pub fn watch(&self) -> watch::Receiver<Option<MemberId>> {
+    pub(crate) fn watch(&self) -> watch::Receiver<Option<MemberId>> {
         self.leader.subscribe()
     }
 }

@@ -18,16 +18,16 @@ pub(crate) const REPLICA: &str = "replica";
 impl Shared {
     /// Returns whether this member serves the whole API even if it does not vote.
     #[seeded_bug(SiteBug::DemotedMemberRefuses, self.state.cluster().is_site_member(..) => false)]
-    pub fn serves_as_learner(&self) -> bool {
+    pub(crate) fn serves_as_learner(&self) -> bool {
         self.options.is_replica || self.state.cluster().is_site_member(self.member)
     }
 
-    pub fn is_replica(&self) -> bool {
+    pub(crate) fn is_replica(&self) -> bool {
         self.is_learner() && self.serves_as_learner()
     }
 
     /// Rejects a request that an ordinary learner does not serve.
-    pub fn require_voter_or_replica(&self) -> Result<(), Rejection> {
+    pub(crate) fn require_voter_or_replica(&self) -> Result<(), Rejection> {
         match self.is_learner() && !self.serves_as_learner() {
             true => Err(Rejection::NotSupportedForLearner),
             false => Ok(()),

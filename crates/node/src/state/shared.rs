@@ -31,70 +31,70 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 pub(crate) struct Shared {
-    pub options: Options,
-    pub resources: Resources,
-    pub member: MemberId,
-    pub cluster: ClusterId,
-    pub founding: OnceLock<u128>,
-    pub failing_work: FailingWork,
-    pub clock: Clock,
+    pub(crate) options: Options,
+    pub(crate) resources: Resources,
+    pub(crate) member: MemberId,
+    pub(crate) cluster: ClusterId,
+    pub(crate) founding: OnceLock<u128>,
+    pub(crate) failing_work: FailingWork,
+    pub(crate) clock: Clock,
     pub(crate) events: Events,
-    pub state: Arc<AppliedState>,
-    pub store: ActiveStore,
+    pub(crate) state: Arc<AppliedState>,
+    pub(crate) store: ActiveStore,
     /// Longest row key that the storage engines of all members accept.
-    pub key_bytes_max: std::sync::atomic::AtomicUsize,
-    pub hub: ::watch::Hub,
-    pub requests: PendingRequests,
-    pub apply_times: Box<ApplyTimes>,
+    pub(crate) key_bytes_max: std::sync::atomic::AtomicUsize,
+    pub(crate) hub: ::watch::Hub,
+    pub(crate) requests: PendingRequests,
+    pub(crate) apply_times: Box<ApplyTimes>,
     pub(crate) ledger: parking_lot::Mutex<Ledger>,
     /// `None` if tracing is off.
-    pub entry_traces: Option<Arc<EntryTraces>>,
-    pub applied_index: AppliedIndexWaiters,
-    pub leadership: LeadershipState,
+    pub(crate) entry_traces: Option<Arc<EntryTraces>>,
+    pub(crate) applied_index: AppliedIndexWaiters,
+    pub(crate) leadership: LeadershipState,
     pub(super) leader_lease: parking_lot::Mutex<LeaderLease>,
-    pub log_reader: OnceLock<wal::Reader>,
-    pub metrics: Metrics,
-    pub fitness: parking_lot::Mutex<Fitness>,
-    pub quota: StoreQuota,
-    pub history: HistoryState,
+    pub(crate) log_reader: OnceLock<wal::Reader>,
+    pub(crate) metrics: Metrics,
+    pub(crate) fitness: parking_lot::Mutex<Fitness>,
+    pub(crate) quota: StoreQuota,
+    pub(crate) history: HistoryState,
     /// When the removal of compacted history began. Locked during each of its steps.
-    pub purge_began: parking_lot::Mutex<Option<Duration>>,
-    pub quota_usage: QuotaUsage,
-    pub compactor: Compactor,
+    pub(crate) purge_began: parking_lot::Mutex<Option<Duration>>,
+    pub(crate) quota_usage: QuotaUsage,
+    pub(crate) compactor: Compactor,
     /// Estimated seconds until the store reaches its quota; negative if unknown.
-    pub seconds_until_full: AtomicI64,
+    pub(crate) seconds_until_full: AtomicI64,
     /// Why this member may have lacked acknowledged writes at its start.
-    pub loss: Option<Loss>,
-    pub notifiers: Notifiers,
-    pub wakeups: Wakeups,
+    pub(crate) loss: Option<Loss>,
+    pub(crate) notifiers: Notifiers,
+    pub(crate) wakeups: Wakeups,
 }
 
 /// Lifecycle state, and events that tasks wait for.
 #[derive(Default)]
 pub(crate) struct Notifiers {
     /// Set once this member's name and client URLs are published.
-    pub ready: Latch,
+    pub(crate) ready: Latch,
     /// Set when the node has stopped, with the reason.
-    pub stopped: watch::Sender<Option<Result<(), Fault>>>,
+    pub(crate) stopped: watch::Sender<Option<Result<(), Fault>>>,
     /// Set if this member was removed from the cluster.
-    pub removed: AtomicBool,
+    pub(crate) removed: AtomicBool,
     /// Set to stop the background jobs and tasks.
-    pub stopping: Latch,
+    pub(crate) stopping: Latch,
     pub(crate) backlog: crate::lifecycle::backlog::Backlog,
     /// Requests a check of the cluster version: members changed, or this member became leader.
-    pub versions: Notify,
+    pub(crate) versions: Notify,
     /// The members have changed, or a snapshot was installed.
     pub(crate) members: Notify,
     /// The addition of a learner was accepted or rejected.
-    pub learner_addition: Notify,
+    pub(crate) learner_addition: Notify,
     /// Wakes the task that waits for the removal of this member.
-    pub removal: Notify,
+    pub(crate) removal: Notify,
 }
 
 impl Shared {
     /// Creates the state of member `member` on an opened store. Fails if the registry of `resources` contains the metrics
     /// of another node.
-    pub fn new(
+    pub(crate) fn new(
         options: Options,
         resources: Resources,
         (member, cluster): (MemberId, ClusterId),
@@ -145,11 +145,11 @@ impl Shared {
     }
 
     /// Returns the maximum duration of a request, as in etcd: 5 s plus two election timeouts.
-    pub fn request_timeout(&self) -> Duration {
+    pub(crate) fn request_timeout(&self) -> Duration {
         Duration::from_secs(5) + 2 * self.options.election_timeout
     }
 
-    pub fn is_learner(&self) -> bool {
+    pub(crate) fn is_learner(&self) -> bool {
         self.state
             .cluster()
             .member(self.member)
@@ -185,28 +185,28 @@ impl Shared {
     }
 
     /// Returns whether this member is known to vote. Until it is ready, its log may still hold its demotion.
-    pub fn votes(&self) -> bool {
+    pub(crate) fn votes(&self) -> bool {
         let is_listed = || self.state.cluster().voters().any(|voter| voter.id == self.member);
         self.leadership.leading_term().is_some() || (self.notifiers.ready.is_set() && is_listed())
     }
 
     /// Records whether the log or the store is far behind the leader.
-    pub fn set_disks_lag(&self, lags: bool) {
+    pub(crate) fn set_disks_lag(&self, lags: bool) {
         self.change_fitness(|fitness| fitness.disks_lag = lags);
     }
 
     /// Records whether a write of the log hangs.
-    pub fn set_log_stalled(&self, is_stalled: bool) {
+    pub(crate) fn set_log_stalled(&self, is_stalled: bool) {
         self.change_fitness(|fitness| fitness.is_log_stalled = is_stalled);
     }
 
     /// Records whether a replica does not catch up with the leader that it knows.
-    pub fn set_behind_leader(&self, is_behind: bool) {
+    pub(crate) fn set_behind_leader(&self, is_behind: bool) {
         self.change_fitness(|fitness| fitness.is_behind_leader = is_behind);
     }
 
     /// Records the message of a problem, or its end.
-    pub fn set_problem(&self, problem: Problem, message: Option<String>) {
+    pub(crate) fn set_problem(&self, problem: Problem, message: Option<String>) {
         self.change_fitness(|fitness| fitness.set_problem(problem, message));
     }
 
@@ -224,14 +224,14 @@ impl Shared {
     }
 
     /// Waits until `index` is applied on this member.
-    pub async fn wait_applied(&self, index: u64) -> Result<(), Rejection> {
+    pub(crate) async fn wait_applied(&self, index: u64) -> Result<(), Rejection> {
         match self.applied_index.wait(index) {
             None => Ok(()),
             Some(waiting) => waiting.await.map_err(|_| Rejection::Stopped),
         }
     }
 
-    pub fn store_space(&self) -> StoreSpace {
+    pub(crate) fn store_space(&self) -> StoreSpace {
         StoreSpace {
             // History that is discarded in time cannot fill the store, so it needs no limit for each tenant.
             quota: self.quota.bytes().filter(|_| !self.options.compact_when_full),
@@ -240,13 +240,13 @@ impl Shared {
     }
 
     /// Returns whether the NOSPACE alarm of this member is active.
-    pub fn has_no_space_alarm(&self) -> bool {
+    pub(crate) fn has_no_space_alarm(&self) -> bool {
         let active = self.state.alarms().list(AlarmType::Nospace as i32);
         active.iter().any(|alarm| alarm.member_id == self.member.0)
     }
 
     /// Requests the NOSPACE alarm for this member, unless it is active already. A background job proposes it.
-    pub fn request_no_space_alarm(&self) {
+    pub(crate) fn request_no_space_alarm(&self) {
         // Every write that is rejected before the alarm is applied gets here, but those after it need no thread.
         if !self.has_no_space_alarm() {
             self.wakeups.no_space.request();
@@ -254,7 +254,7 @@ impl Shared {
     }
 
     /// Stops the node after an unrecoverable error: no further request is acknowledged.
-    pub fn fail(&self, error: Fault) {
+    pub(crate) fn fail(&self, error: Fault) {
         tracing::error!(%error, "unrecoverable error; stopping this member");
         self.finish(Err(error));
         self.stop_background();
@@ -263,7 +263,7 @@ impl Shared {
     }
 
     /// Marks the node as stopped. Only the first reason is kept.
-    pub fn finish(&self, reason: Result<(), Fault>) {
+    pub(crate) fn finish(&self, reason: Result<(), Fault>) {
         self.notifiers.stopped.send_if_modified(|stopped| {
             let first = stopped.is_none();
             if first {
@@ -274,18 +274,18 @@ impl Shared {
     }
 
     /// Stops the background jobs and tasks, and ends all watch streams.
-    pub fn stop_background(&self) {
+    pub(crate) fn stop_background(&self) {
         self.notifiers.stopping.set();
         self.wakeups.wake_all();
         self.hub.close();
     }
 
-    pub fn is_stopping(&self) -> bool {
+    pub(crate) fn is_stopping(&self) -> bool {
         self.notifiers.stopping.is_set()
     }
 
     /// Resolves when the background tasks must stop.
-    pub async fn stopping(&self) {
+    pub(crate) async fn stopping(&self) {
         self.notifiers.stopping.wait().await;
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct DataDir {
 
 impl DataDir {
     /// Creates missing directories, and removes what an interrupted snapshot installation left.
-    pub fn prepare(path: &Path) -> io::Result<DataDir> {
+    pub(crate) fn prepare(path: &Path) -> io::Result<DataDir> {
         let data_dir = DataDir {
             member: member_dir::path(path),
         };
@@ -65,18 +65,18 @@ impl DataDir {
     }
 
     /// Returns the directory of the WAL.
-    pub fn wal(&self) -> PathBuf {
+    pub(crate) fn wal(&self) -> PathBuf {
         self.member.join(member_dir::WAL)
     }
 
     /// Returns the directory of checkpoints being sent and snapshots being received.
-    pub fn snapshots(&self) -> PathBuf {
+    pub(crate) fn snapshots(&self) -> PathBuf {
         self.member.join(member_dir::SNAPSHOTS)
     }
 
     /// Returns the current store with the link resolved: the path stays valid for its readers when another store
     /// replaces it.
-    pub fn store(&self) -> io::Result<PathBuf> {
+    pub(crate) fn store(&self) -> io::Result<PathBuf> {
         match self.current()? {
             Some(number) => Ok(self.store_path(number)),
             None => Err(io::Error::new(io::ErrorKind::NotFound, "no store directory")),
@@ -85,7 +85,7 @@ impl DataDir {
 
     /// Links the files of `received` into the directory of the next store, without activating it. Leaves `received`
     /// unchanged.
-    pub fn stage_snapshot(&self, received: &Path) -> io::Result<PathBuf> {
+    pub(crate) fn stage_snapshot(&self, received: &Path) -> io::Result<PathBuf> {
         let next = self.store_path(self.current()?.unwrap_or(0) + 1);
         if next.exists() {
             fs::remove_dir_all(&next)?;
@@ -98,7 +98,7 @@ impl DataDir {
     }
 
     /// Makes a staged store the current one. Returns the path of the previous one.
-    pub fn activate(&self, staged: &Path) -> io::Result<PathBuf> {
+    pub(crate) fn activate(&self, staged: &Path) -> io::Result<PathBuf> {
         let old = self.store()?;
         let number = staged.file_name().and_then(store_number).ok_or_else(|| {
             let text = format!("{} is not a staged store", staged.display());

@@ -19,7 +19,7 @@ const REMOVAL_DELAY: Duration = Duration::from_secs(30);
 pub(crate) struct ActiveStore {
     backend: Mutex<Arc<dyn Backend>>,
     /// Applied writes that `backend` does not have yet.
-    pub held: Arc<HeldWrites>,
+    pub(crate) held: Arc<HeldWrites>,
     /// Highest applied index that survives a crash.
     durable_index: AtomicU64,
     /// Bytes applied since the last flush.
@@ -35,7 +35,7 @@ struct ReplacedStore {
 }
 
 impl ActiveStore {
-    pub fn new(backend: Arc<dyn Backend>, held: Arc<HeldWrites>) -> ActiveStore {
+    pub(crate) fn new(backend: Arc<dyn Backend>, held: Arc<HeldWrites>) -> ActiveStore {
         ActiveStore {
             backend: Mutex::new(backend),
             held,
@@ -45,12 +45,12 @@ impl ActiveStore {
         }
     }
 
-    pub fn backend(&self) -> Arc<dyn Backend> {
+    pub(crate) fn backend(&self) -> Arc<dyn Backend> {
         self.backend.lock().clone()
     }
 
     /// Replaces the store with that of a snapshot, and schedules the old one's `files` for removal.
-    pub fn replace(&self, backend: Arc<dyn Backend>, files: PathBuf) {
+    pub(crate) fn replace(&self, backend: Arc<dyn Backend>, files: PathBuf) {
         let old = std::mem::replace(&mut *self.backend.lock(), backend);
         self.replaced.lock().push(ReplacedStore {
             backend: Arc::downgrade(&old),
@@ -60,27 +60,27 @@ impl ActiveStore {
     }
 
     /// Returns the highest applied index that survives a crash.
-    pub fn durable_index(&self) -> u64 {
+    pub(crate) fn durable_index(&self) -> u64 {
         self.durable_index.load(Ordering::Acquire)
     }
 
     /// Records that the store was read from disk at `index`.
-    pub fn set_durable(&self, index: u64) {
+    pub(crate) fn set_durable(&self, index: u64) {
         self.durable_index.store(index, Ordering::Release);
     }
 
     /// Records applied bytes. Returns how many were applied since the last flush.
-    pub fn add_unflushed(&self, bytes: u64) -> u64 {
+    pub(crate) fn add_unflushed(&self, bytes: u64) -> u64 {
         self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes
     }
 
-    pub fn unflushed(&self) -> u64 {
+    pub(crate) fn unflushed(&self) -> u64 {
         self.unflushed_bytes.load(Ordering::Relaxed)
     }
 
     /// Notices if the engine has flushed by itself, for example because its memory was full. Returns whether more is
     /// durable than before.
-    pub fn update_durable(&self) -> Result<bool, state_machine::Error> {
+    pub(crate) fn update_durable(&self) -> Result<bool, state_machine::Error> {
         let backend = self.backend();
         let index = state_machine::ConsistentIndex::load_durable(&*backend)?;
         // An installed snapshot may have replaced the store; its index is higher and stays.
@@ -94,7 +94,7 @@ impl ActiveStore {
     }
 
     /// Makes all entries up to `applied` durable, which must be applied already. Leaves out those whose writes are held.
-    pub fn flush(&self, applied: LogIndex) -> storage::Result<()> {
+    pub(crate) fn flush(&self, applied: LogIndex) -> storage::Result<()> {
         // Entries applied meanwhile may or may not be in the flush. The lock of the backend is not held, because an
         // installed snapshot may replace the store; its index is higher and stays.
         let applied = LogIndex(self.held.written(applied.0));
@@ -110,7 +110,7 @@ impl ActiveStore {
     }
 
     /// Removes the files of replaced stores that have had no readers for some time. Returns whether any remain.
-    pub fn remove_replaced(&self, now: Duration) -> bool {
+    pub(crate) fn remove_replaced(&self, now: Duration) -> bool {
         let mut replaced = self.replaced.lock();
         replaced.retain_mut(|store| {
             if store.backend.strong_count() > 0 {

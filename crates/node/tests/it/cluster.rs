@@ -14,9 +14,9 @@ use storage::memory::MemoryBackend;
 use storage::{Backend, Batch, ColumnFamily};
 
 /// Timeout for every expected event.
-pub const TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
-pub struct Cluster {
+pub(crate) struct Cluster {
     pub net: Arc<Net>,
     pub nodes: HashMap<u64, Handle>,
     stores: Stores,
@@ -54,15 +54,15 @@ impl Stores {
 
 impl Cluster {
     /// Starts a cluster of `size` members with ids from 1 on.
-    pub async fn start(size: u64) -> Cluster {
+    pub(crate) async fn start(size: u64) -> Cluster {
         Cluster::start_with(size, |_| {}).await
     }
 
-    pub async fn start_with(size: u64, adjust: impl Fn(&mut Options)) -> Cluster {
+    pub(crate) async fn start_with(size: u64, adjust: impl Fn(&mut Options)) -> Cluster {
         Cluster::start_on(size, |options, _| adjust(options)).await
     }
 
-    pub async fn start_on(size: u64, adjust: impl Fn(&mut Options, &mut Resources)) -> Cluster {
+    pub(crate) async fn start_on(size: u64, adjust: impl Fn(&mut Options, &mut Resources)) -> Cluster {
         let dir = tempfile::tempdir().unwrap();
         let mut cluster = Cluster {
             net: Net::new(dir.path()),
@@ -81,11 +81,11 @@ impl Cluster {
     }
 
     /// Starts a member on its existing directory.
-    pub fn run(&mut self, id: u64, adjust: impl Fn(&mut Options)) -> Handle {
+    pub(crate) fn run(&mut self, id: u64, adjust: impl Fn(&mut Options)) -> Handle {
         self.run_on(id, |options, _| adjust(options))
     }
 
-    pub fn run_on(&mut self, id: u64, adjust: impl Fn(&mut Options, &mut Resources)) -> Handle {
+    pub(crate) fn run_on(&mut self, id: u64, adjust: impl Fn(&mut Options, &mut Resources)) -> Handle {
         let bootstrap = Bootstrap::New {
             member: MemberId(id),
             cluster: ClusterId(7),
@@ -95,7 +95,7 @@ impl Cluster {
     }
 
     /// Starts a new member that the cluster has added as `id`.
-    pub fn run_joining(&mut self, id: u64, members: Vec<pb::Member>) -> Handle {
+    pub(crate) fn run_joining(&mut self, id: u64, members: Vec<pb::Member>) -> Handle {
         let bootstrap = Bootstrap::Join {
             member: MemberId(id),
             cluster: ClusterId(7),
@@ -134,18 +134,18 @@ impl Cluster {
         node
     }
 
-    pub fn node(&self, id: u64) -> &Handle {
+    pub(crate) fn node(&self, id: u64) -> &Handle {
         &self.nodes[&id]
     }
 
-    pub async fn stop(&mut self, id: u64) {
+    pub(crate) async fn stop(&mut self, id: u64) {
         let node = self.nodes.remove(&id).unwrap();
         within(node.stop()).await;
         self.net.leave(MemberId(id));
     }
 
     /// Stops a member and discards all writes to its store that were not flushed.
-    pub async fn crash(&mut self, id: u64) {
+    pub(crate) async fn crash(&mut self, id: u64) {
         // Replace the store first, so that the flush of the graceful stop has no effect.
         let before = self.dir_of(id);
         self.stores.crash(&before);
@@ -153,7 +153,7 @@ impl Cluster {
     }
 
     /// Flips a bit of `byte` in the history of a stopped member, in the newest record that contains it.
-    pub fn corrupt(&self, id: u64, byte: u8) {
+    pub(crate) fn corrupt(&self, id: u64, byte: u8) {
         let below = self.dir_of(id);
         let stores = self.stores.0.lock();
         let store = stores
@@ -178,7 +178,7 @@ impl Cluster {
         store.write(batch).unwrap();
     }
 
-    pub async fn leader(&self) -> Handle {
+    pub(crate) async fn leader(&self) -> Handle {
         let deadline = tokio::time::Instant::now() + TIMEOUT;
         loop {
             if let Some(leader) = self.nodes.values().find(|node| node.is_leader()) {
@@ -189,7 +189,7 @@ impl Cluster {
         }
     }
 
-    pub async fn followers(&self) -> Vec<Handle> {
+    pub(crate) async fn followers(&self) -> Vec<Handle> {
         let leader = self.leader().await.member_id();
         let others = self.nodes.values().filter(|node| node.member_id() != leader);
         others.cloned().collect()
@@ -200,7 +200,7 @@ impl Cluster {
     }
 }
 
-pub fn member(id: u64) -> pb::Member {
+pub(crate) fn member(id: u64) -> pb::Member {
     pb::Member {
         id,
         name: format!("m{id}"),
@@ -210,12 +210,12 @@ pub fn member(id: u64) -> pb::Member {
 }
 
 /// Fails the test if `work` takes too long.
-pub async fn within<T>(work: impl Future<Output = T>) -> T {
+pub(crate) async fn within<T>(work: impl Future<Output = T>) -> T {
     tokio::time::timeout(TIMEOUT, work).await.expect("took too long")
 }
 
 /// Waits until a condition holds.
-pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let deadline = tokio::time::Instant::now() + TIMEOUT;
     while !holds().await {
         assert!(tokio::time::Instant::now() < deadline, "{what} did not happen");
@@ -223,11 +223,11 @@ pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     }
 }
 
-pub async fn put(node: &Handle, key: &str, value: &str) -> node::Result<i64> {
+pub(crate) async fn put(node: &Handle, key: &str, value: &str) -> node::Result<i64> {
     put_with_lease(node, key, value, 0).await
 }
 
-pub async fn put_with_lease(node: &Handle, key: &str, value: &str, lease: i64) -> node::Result<i64> {
+pub(crate) async fn put_with_lease(node: &Handle, key: &str, value: &str, lease: i64) -> node::Result<i64> {
     let request = Request::Put(pb::PutRequest {
         key: key.to_owned().into(),
         value: value.to_owned().into(),
@@ -241,12 +241,12 @@ pub async fn put_with_lease(node: &Handle, key: &str, value: &str, lease: i64) -
 }
 
 /// Reads the value of a key linearizably.
-pub async fn get(node: &Handle, key: &str) -> node::Result<Option<String>> {
+pub(crate) async fn get(node: &Handle, key: &str) -> node::Result<Option<String>> {
     read(node, key, false).await
 }
 
 /// Reads the value of a key from the store of this member.
-pub async fn get_local(node: &Handle, key: &str) -> Option<String> {
+pub(crate) async fn get_local(node: &Handle, key: &str) -> Option<String> {
     read(node, key, true).await.unwrap()
 }
 
@@ -265,7 +265,7 @@ async fn read(node: &Handle, key: &str, serializable: bool) -> node::Result<Opti
     Ok(response.kvs.first().map(value))
 }
 
-pub async fn grant(node: &Handle, ttl: i64) -> i64 {
+pub(crate) async fn grant(node: &Handle, ttl: i64) -> i64 {
     let request = pb::LeaseGrantRequest { id: 0, ttl };
     within(node.leases().grant(request, &Caller::anonymous()))
         .await

@@ -14,7 +14,7 @@ use telemetry::traces::TracedRequest;
 
 /// All nodes of a test.
 #[derive(Default)]
-pub struct Net {
+pub(crate) struct Net {
     nodes: Mutex<HashMap<u64, Handle>>,
     /// Partitioned members.
     partitioned: Mutex<HashSet<u64>>,
@@ -22,26 +22,26 @@ pub struct Net {
 }
 
 impl Net {
-    pub fn new(dir: &Path) -> Arc<Net> {
+    pub(crate) fn new(dir: &Path) -> Arc<Net> {
         Arc::new(Net {
             dir: dir.to_owned(),
             ..Net::default()
         })
     }
 
-    pub fn join(&self, node: Handle) {
+    pub(crate) fn join(&self, node: Handle) {
         self.nodes.lock().insert(node.member_id().0, node);
     }
 
-    pub fn leave(&self, member: MemberId) {
+    pub(crate) fn leave(&self, member: MemberId) {
         self.nodes.lock().remove(&member.0);
     }
 
-    pub fn partition(&self, member: MemberId) {
+    pub(crate) fn partition(&self, member: MemberId) {
         self.partitioned.lock().insert(member.0);
     }
 
-    pub fn heal(&self) {
+    pub(crate) fn heal(&self) {
         self.partitioned.lock().clear();
     }
 
@@ -55,7 +55,7 @@ impl Net {
 }
 
 /// Network interface of one member.
-pub struct Link {
+pub(crate) struct Link {
     pub net: Arc<Net>,
     pub member: u64,
 }

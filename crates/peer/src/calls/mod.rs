@@ -62,7 +62,7 @@ impl Peers {
     }
 
     /// Queries a member for its state, as the console shows it.
-    pub async fn status(&self, id: MemberId) -> Result<MemberStatus, Error> {
+    pub(crate) async fn status(&self, id: MemberId) -> Result<MemberStatus, Error> {
         self.ask(id, MemberStatusRequest {}, async |mut client, request| {
             client.member_status(request).await
         })
@@ -70,7 +70,7 @@ impl Peers {
     }
 
     /// Queries a member for its problems. Fails for earlier versions.
-    pub async fn health(&self, id: MemberId) -> Result<MemberHealth, Error> {
+    pub(crate) async fn health(&self, id: MemberId) -> Result<MemberHealth, Error> {
         self.call(id, MemberStatusRequest {}, async |channel, request| {
             DiagnosisClient::new(channel).health(request).await
         })
@@ -94,7 +94,7 @@ impl Peers {
     }
 
     /// Asks a member for its simple tokens. The response of an earlier version is empty.
-    pub async fn tokens(&self, id: MemberId, request: TokensRequest) -> Result<TokensResponse, Error> {
+    pub(crate) async fn tokens(&self, id: MemberId, request: TokensRequest) -> Result<TokensResponse, Error> {
         self.call(id, request, async |channel, request| {
             match LoginsClient::new(channel).tokens(request).await {
                 Err(status) if status.code() == Code::Unimplemented => {
@@ -107,7 +107,11 @@ impl Peers {
     }
 
     /// Announces traced requests to a member.
-    pub async fn announce_traces(&self, id: MemberId, requests: Vec<TracedRequest>) -> Result<(), Error> {
+    pub(crate) async fn announce_traces(
+        &self,
+        id: MemberId,
+        requests: Vec<TracedRequest>,
+    ) -> Result<(), Error> {
         let announcement = traces::encode(&requests);
         let announced = self.ask(id, announcement, async |mut client, request| {
             client.announce_traces(request).await
@@ -117,7 +121,11 @@ impl Peers {
 
     /// Sends the remaining times that a leader has promised. Returns whether `to` leads in the next term,
     /// and has used them.
-    pub async fn hand_over_leases(&self, to: MemberId, handover: node::LeaseHandover) -> Result<bool, Error> {
+    pub(crate) async fn hand_over_leases(
+        &self,
+        to: MemberId,
+        handover: node::LeaseHandover,
+    ) -> Result<bool, Error> {
         let encode = |(id, remaining): (LeaseId, Duration)| RemainingTime {
             id: id.0,
             milliseconds: remaining.as_nanos().div_ceil(1_000_000) as u64,
@@ -138,7 +146,7 @@ impl Peers {
     }
 
     /// Returns the IDs that the member at `urls` lists; `None` if it does not respond as a member of `cluster`.
-    pub async fn member_ids(&self, cluster: ClusterId, urls: Vec<String>) -> Option<Vec<MemberId>> {
+    pub(crate) async fn member_ids(&self, cluster: ClusterId, urls: Vec<String>) -> Option<Vec<MemberId>> {
         for url in urls {
             if let Ok(listed) = http::members_of(&*self.shared.connector, &url).await
                 && listed.cluster == cluster
@@ -150,7 +158,7 @@ impl Peers {
     }
 
     /// Queries a member for its capabilities.
-    pub async fn capabilities_of(&self, id: MemberId) -> Result<Option<Vec<String>>, Error> {
+    pub(crate) async fn capabilities_of(&self, id: MemberId) -> Result<Option<Vec<String>>, Error> {
         self.try_urls(id, |connector, url| async move {
             http::capabilities_of(connector, &url).await
         })
@@ -158,7 +166,7 @@ impl Peers {
     }
 
     /// Queries a member for its storage engine, over a separate connection. Earlier versions report none.
-    pub async fn store_engine_of(&self, id: MemberId) -> Result<Option<StoreEngine>, Error> {
+    pub(crate) async fn store_engine_of(&self, id: MemberId) -> Result<Option<StoreEngine>, Error> {
         self.try_urls(id, |connector, url| async move {
             http::store_engine_of(connector, &url).await
         })
@@ -166,7 +174,7 @@ impl Peers {
     }
 
     /// Queries a member for the quota for which it would discard history, over a separate connection.
-    pub async fn history_quota_of(&self, id: MemberId) -> Result<Option<u64>, Error> {
+    pub(crate) async fn history_quota_of(&self, id: MemberId) -> Result<Option<u64>, Error> {
         self.try_urls(id, |connector, url| async move {
             http::history_quota_of(connector, &url).await
         })

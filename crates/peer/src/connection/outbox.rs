@@ -18,7 +18,7 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// Bounded queue of raft messages. All messages queued while the connection is busy go out in one batch.
 #[derive(Default)]
-pub struct Outbox {
+pub(crate) struct Outbox {
     queue: Mutex<Queue>,
     filled: Notify,
     overflowed: Notify,
@@ -33,7 +33,7 @@ struct Queue {
 impl Outbox {
     /// Queues messages and drops those that do not fit. Raft resends what matters, and by the time a full queue drains,
     /// the older messages would be obsolete anyway.
-    pub fn push(&self, messages: Vec<Bytes>) {
+    pub(crate) fn push(&self, messages: Vec<Bytes>) {
         let mut queue = self.queue.lock();
         for message in messages {
             let full = queue.messages.len() >= MESSAGES_MAX || queue.bytes + message.len() > BYTES_MAX;
@@ -49,7 +49,7 @@ impl Outbox {
     }
 
     /// Waits for messages and returns up to one batch of them. Supports only one caller at a time.
-    pub async fn batch(&self) -> Vec<Bytes> {
+    pub(crate) async fn batch(&self) -> Vec<Bytes> {
         loop {
             let batch = self.take();
             if !batch.is_empty() {
@@ -60,7 +60,7 @@ impl Outbox {
     }
 
     /// Returns up to one batch of messages without waiting.
-    pub fn take(&self) -> Vec<Bytes> {
+    pub(crate) fn take(&self) -> Vec<Bytes> {
         let mut queue = self.queue.lock();
         let mut bytes = 0;
         let mut count = 0;
@@ -85,12 +85,12 @@ impl Outbox {
     }
 
     /// Completes when messages were dropped.
-    pub fn overflowed(&self) -> Notified<'_> {
+    pub(crate) fn overflowed(&self) -> Notified<'_> {
         self.overflowed.notified()
     }
 
     /// Drops all queued messages.
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         *self.queue.lock() = Queue::default();
     }
 }

@@ -8,12 +8,12 @@ use hyper::body::Incoming;
 use std::convert::Infallible;
 
 /// Body of a response to a member that runs etcd.
-pub type HttpBody = UnsyncBoxBody<Bytes, Infallible>;
+pub(crate) type HttpBody = UnsyncBoxBody<Bytes, Infallible>;
 
 /// Serves the requests of members that run etcd: `/raft…`, `/leases…` and `/members/…`.
 ///
 /// Requests have a [`ConnectionHandle`](crate::ConnectionHandle) among their extensions.
-pub trait EtcdProtocol: Send + Sync + 'static {
+pub(crate) trait EtcdProtocol: Send + Sync + 'static {
     /// Handles one request.
     fn serve(&self, request: Request<Incoming>) -> BoxFuture<'static, Response<HttpBody>>;
 }

@@ -22,7 +22,7 @@ struct LearnerAddition {
 impl Peers {
     /// Returns the first answer of the voters at `urls`, or `None` at once unless this member is a replica. Blocks, so it
     /// must not run on a thread of the transport's runtime.
-    pub fn ask_voters(
+    pub(crate) fn ask_voters(
         &self,
         cluster: ClusterId,
         urls: Vec<String>,

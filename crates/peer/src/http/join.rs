@@ -57,7 +57,7 @@ pub async fn request_join(
 }
 
 /// Fetches the nonce of the process at a peer URL. Fails unless that process has an empty data directory.
-pub async fn nonce_of(connector: &dyn Connector, url: &str) -> Result<u64, Error> {
+pub(crate) async fn nonce_of(connector: &dyn Connector, url: &str) -> Result<u64, Error> {
     Ok(call(connector, url, EMPTY_PATH, None).await?.1)
 }
 

@@ -59,7 +59,10 @@ pub async fn version_of(connector: &dyn Connector, url: &str) -> Result<Versions
 }
 
 /// Fetches the capabilities of the member at a peer URL. etcd and earlier versions report none.
-pub async fn capabilities_of(connector: &dyn Connector, url: &str) -> Result<Option<Vec<String>>, Error> {
+pub(crate) async fn capabilities_of(
+    connector: &dyn Connector,
+    url: &str,
+) -> Result<Option<Vec<String>>, Error> {
     match call(connector, url, CAPABILITIES_PATH, None).await {
         Err(error) if is_not_found(&error) => Ok(None),
         response => Ok(response?.1),
@@ -67,7 +70,10 @@ pub async fn capabilities_of(connector: &dyn Connector, url: &str) -> Result<Opt
 }
 
 /// Fetches the storage engine of the member at a peer URL. etcd and earlier versions report none.
-pub async fn store_engine_of(connector: &dyn Connector, url: &str) -> Result<Option<StoreEngine>, Error> {
+pub(crate) async fn store_engine_of(
+    connector: &dyn Connector,
+    url: &str,
+) -> Result<Option<StoreEngine>, Error> {
     match call(connector, url, STORE_ENGINE_PATH, None).await {
         Err(error) if is_not_found(&error) => Ok(None),
         response => Ok(response?.1),
@@ -80,14 +86,14 @@ pub(crate) async fn history_quota_of(connector: &dyn Connector, url: &str) -> Re
 }
 
 /// Encodes members in etcd's JSON, as in the response to `GET /members`.
-pub fn members_to_json(members: Vec<pb::Member>) -> Vec<u8> {
+pub(crate) fn members_to_json(members: Vec<pb::Member>) -> Vec<u8> {
     let members: Vec<Member> = members.into_iter().map(Member::from_pb).collect();
     // Fails only for maps whose keys are not strings.
     serde_json::to_vec(&members).unwrap_or_default()
 }
 
 /// Decodes members from etcd's JSON.
-pub fn members_from_json(json: &[u8]) -> Result<Vec<pb::Member>, serde_json::Error> {
+pub(crate) fn members_from_json(json: &[u8]) -> Result<Vec<pb::Member>, serde_json::Error> {
     let members: Vec<Member> = serde_json::from_slice(json)?;
     Ok(members.into_iter().map(Member::into_pb).collect())
 }

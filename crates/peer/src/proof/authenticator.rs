@@ -132,13 +132,13 @@ impl Authenticator {
     }
 
     /// Returns the members that keep the port open although clients need credentials: those that run etcd or Quorate 0.6.
-    pub fn members_without_key(&self) -> Vec<MemberId> {
+    pub(crate) fn members_without_key(&self) -> Vec<MemberId> {
         let roster = self.roster().filter(|roster| roster.demand == Demand::Everyone);
         roster.map_or_else(Vec::new, |roster| self.trust.lock().members_without_key(&roster))
     }
 
     /// Returns whether this member may stay connected to another one, which may have named itself while the port was open.
-    pub fn knows(&self, member: MemberId) -> bool {
+    pub(crate) fn knows(&self, member: MemberId) -> bool {
         self.roster()
             .is_none_or(|roster| self.trust.lock().knows(member, &roster))
     }

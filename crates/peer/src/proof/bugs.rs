@@ -2,7 +2,7 @@
 
 support::seeded_bugs::declare! {
     /// Bugs that `model.rs` must find.
-    pub enum ProofBug {
+    pub(crate) enum ProofBug {
         /// A removed member keeps its access.
         RemovedKeepsAccess,
         /// A removed member can endorse others.

@@ -36,8 +36,9 @@ pub(crate) mod wire;
 
 pub use authenticator::Authenticator;
 pub(crate) use authenticator::Callee;
-pub use bugs::ProofBug;
+#[cfg(test)]
+pub(crate) use bugs::ProofBug;
 pub(crate) use keys::Signature;
-pub use successors::Successors;
+pub(crate) use successors::Successors;
 pub(crate) use trust::Claim;
 pub use trust::{Demand, Roster};

@@ -13,7 +13,7 @@ const LIFETIME: Duration = Duration::from_secs(60);
 
 /// The processes that were seen at the URLs of a listed member.
 #[derive(Default)]
-pub struct Successors(Vec<Successor>);
+pub(crate) struct Successors(Vec<Successor>);
 
 struct Successor {
     urls: Vec<String>,
@@ -25,7 +25,7 @@ impl Successors {
     /// Returns whether the process with this nonce may join, provided that it serves all of `urls`.
     #[seeded_bug(ProofBug::StrangerJoins, return true)]
     #[seeded_bug(ProofBug::SuccessorForgotten, self.0.iter().any(..) => false)]
-    pub fn may_join(&self, cluster: &Cluster, (urls, nonce): (&[String], u64), now: Duration) -> bool {
+    pub(crate) fn may_join(&self, cluster: &Cluster, (urls, nonce): (&[String], u64), now: Duration) -> bool {
         // All of them, because anyone can read a nonce, and serve it at a further URL.
         let mut listed = cluster.listed();
         let is_listed = listed.any(|member| urls.iter().all(|url| member.peer_urls.contains(url)));
@@ -35,7 +35,7 @@ impl Successors {
     }
 
     /// Records a process that may join, and has served its nonce.
-    pub fn on_verified(&mut self, (urls, nonce): (&[String], u64), now: Duration) {
+    pub(crate) fn on_verified(&mut self, (urls, nonce): (&[String], u64), now: Duration) {
         self.0
             .retain(|seen| seen.urls != urls && now < seen.asked + LIFETIME);
         self.0.push(Successor {

@@ -27,10 +27,10 @@ pub(crate) type RequestBody = http_body_util::combinators::UnsyncBoxBody<Bytes, 
 /// Opens connections to one member.
 #[derive(Clone)]
 pub(crate) struct Client {
-    pub identity: Identity,
-    pub connector: Arc<dyn Connector>,
-    pub connect_timeout: Duration,
-    pub to: MemberId,
+    pub(crate) identity: Identity,
+    pub(crate) connector: Arc<dyn Connector>,
+    pub(crate) connect_timeout: Duration,
+    pub(crate) to: MemberId,
 }
 
 /// A connection. Closed when it and the last response are dropped.
@@ -39,18 +39,18 @@ pub(crate) struct Connection {
     url: Url,
     client: Client,
     /// Token of the user on whose behalf requests are sent.
-    pub token: Option<String>,
+    pub(crate) token: Option<String>,
 }
 
 /// Response to a request whose body was read.
 pub(crate) struct Answer {
-    pub status: StatusCode,
-    pub body: Bytes,
+    pub(crate) status: StatusCode,
+    pub(crate) body: Bytes,
 }
 
 impl Answer {
     /// Returns the first line of the body, which is etcd's reason for an error.
-    pub fn reason(&self) -> String {
+    pub(crate) fn reason(&self) -> String {
         let body = String::from_utf8_lossy(&self.body[..self.body.len().min(200)]).into_owned();
         format!("{}: {}", self.status, body.lines().next().unwrap_or_default())
     }
@@ -58,7 +58,7 @@ impl Answer {
 
 impl Client {
     /// Connects to a peer URL.
-    pub async fn connect(&self, url: &str) -> Result<Connection, String> {
+    pub(crate) async fn connect(&self, url: &str) -> Result<Connection, String> {
         let url = Url::parse(url).map_err(|error| error.to_string())?;
         let connect = async {
             let io = self
@@ -81,7 +81,7 @@ impl Client {
     }
 
     /// Connects to the first peer URL that is reachable.
-    pub async fn connect_any(&self, urls: &[String]) -> Result<Connection, String> {
+    pub(crate) async fn connect_any(&self, urls: &[String]) -> Result<Connection, String> {
         let mut result = Err("the member has no peer URL".to_owned());
         for url in urls {
             result = self.connect(url).await;
@@ -95,7 +95,7 @@ impl Client {
 
 impl Connection {
     /// Sends a request and returns the response without its body.
-    pub async fn send(
+    pub(crate) async fn send(
         &mut self,
         method: Method,
         path: &str,
@@ -115,7 +115,7 @@ impl Connection {
     }
 
     /// Sends a request and reads the whole response.
-    pub async fn ask(
+    pub(crate) async fn ask(
         &mut self,
         method: Method,
         path: &str,

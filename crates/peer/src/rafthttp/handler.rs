@@ -37,8 +37,8 @@ const PROTOBUF: &str = "application/protobuf";
 
 /// Serves members that run etcd.
 pub(crate) struct Handler {
-    pub shared: Arc<Shared>,
-    pub local: Arc<LocalMember>,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) local: Arc<LocalMember>,
 }
 
 impl EtcdProtocol for Handler {

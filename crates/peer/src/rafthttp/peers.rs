@@ -97,7 +97,7 @@ impl Peers {
     }
 
     /// Closes the connections to a member and forgets it.
-    pub fn remove(&self, id: MemberId) {
+    pub(crate) fn remove(&self, id: MemberId) {
         if let Some(shared) = &self.mixed {
             let member = shared.peers.write().remove(&id.0);
             if let Some(member) = member {

@@ -63,19 +63,19 @@ impl fmt::Display for Program {
 }
 
 pub(crate) struct RemoteMember {
-    pub id: MemberId,
+    pub(crate) id: MemberId,
     state: Mutex<State>,
     program: watch::Sender<Program>,
     /// Ends the backoff: the URLs changed, or the member is probably reachable again.
     retry: Notify,
     /// A call has failed for lack of a connection.
-    pub call_failed: Notify,
+    pub(crate) call_failed: Notify,
     /// Messages for which the member has not opened a stream.
-    pub posts: Outbox,
+    pub(crate) posts: Outbox,
     streams: Mutex<Streams>,
     tasks: Mutex<Vec<AbortHandle>>,
     /// Task that sends a snapshot to the member.
-    pub snapshot: Mutex<Option<AbortHandle>>,
+    pub(crate) snapshot: Mutex<Option<AbortHandle>>,
 }
 
 #[derive(Default)]
@@ -103,10 +103,10 @@ struct Streams {
 /// The sending side of a stream.
 #[derive(Clone)]
 pub(crate) struct OpenStream {
-    pub number: u64,
-    pub outbox: Arc<Outbox>,
+    pub(crate) number: u64,
+    pub(crate) outbox: Arc<Outbox>,
     /// Notified when the member has opened another stream of the same kind.
-    pub replaced: Arc<Notify>,
+    pub(crate) replaced: Arc<Notify>,
 }
 
 impl Streams {
@@ -119,7 +119,12 @@ impl Streams {
 }
 
 impl RemoteMember {
-    pub fn start(id: MemberId, urls: Vec<String>, self_announced: bool, shared: &Arc<Shared>) -> Arc<Self> {
+    pub(crate) fn start(
+        id: MemberId,
+        urls: Vec<String>,
+        self_announced: bool,
+        shared: &Arc<Shared>,
+    ) -> Arc<Self> {
         let program = if self_announced {
             Program::Unknown
         } else {
@@ -156,7 +161,7 @@ impl RemoteMember {
         member
     }
 
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         let tasks = std::mem::take(&mut *self.tasks.lock());
         for task in tasks.into_iter().chain(self.snapshot.lock().take()) {
             task.abort();
@@ -173,7 +178,7 @@ impl RemoteMember {
         }
     }
 
-    pub fn update(&self, urls: Vec<String>, quorate: &crate::Peers) {
+    pub(crate) fn update(&self, urls: Vec<String>, quorate: &crate::Peers) {
         if self.program() == Program::Quorate {
             quorate.add(self.id, urls.clone());
         }
@@ -186,26 +191,26 @@ impl RemoteMember {
     }
 
     /// Ends the backoff if the member is not connected. Called when the member has contacted this one.
-    pub fn retry_now(&self) {
+    pub(crate) fn retry_now(&self) {
         if self.state.lock().connected_since.is_none() {
             self.retry.notify_one();
         }
     }
 
-    pub fn urls(&self) -> Vec<String> {
+    pub(crate) fn urls(&self) -> Vec<String> {
         self.state.lock().urls.clone()
     }
 
-    pub fn is_self_announced(&self) -> bool {
+    pub(crate) fn is_self_announced(&self) -> bool {
         self.state.lock().self_announced
     }
 
-    pub fn program(&self) -> Program {
+    pub(crate) fn program(&self) -> Program {
         *self.program.borrow()
     }
 
     /// Waits until it is known what the member runs.
-    pub async fn known_program(&self) -> Program {
+    pub(crate) async fn known_program(&self) -> Program {
         let mut program = self.program.subscribe();
         // The sender lives in `self`.
         match program.wait_for(|program| *program != Program::Unknown).await {
@@ -215,17 +220,17 @@ impl RemoteMember {
     }
 
     /// Returns how long both streams from a member that runs etcd have been open.
-    pub fn connected_for(&self) -> Option<Duration> {
+    pub(crate) fn connected_for(&self) -> Option<Duration> {
         self.state.lock().connected_since.map(|since| since.elapsed())
     }
 
     /// Returns whether calls reach a member that runs etcd.
-    pub fn can_call(&self) -> bool {
+    pub(crate) fn can_call(&self) -> bool {
         let state = self.state.lock();
         state.connected_since.is_some() && !state.cannot_connect
     }
 
-    pub fn set_connected(&self, connected: bool) {
+    pub(crate) fn set_connected(&self, connected: bool) {
         let mut state = self.state.lock();
         state.connected_since = connected.then(Instant::now);
         if connected {
@@ -234,7 +239,7 @@ impl RemoteMember {
     }
 
     /// Queues messages on the best route.
-    pub fn send(&self, messages: Vec<Bytes>, quorate: &crate::Peers) {
+    pub(crate) fn send(&self, messages: Vec<Bytes>, quorate: &crate::Peers) {
         if self.program() == Program::Quorate {
             return quorate.send(self.id.0, messages);
         }
@@ -251,7 +256,7 @@ impl RemoteMember {
     }
 
     /// Registers a stream that the member has opened. It replaces the previous one of the same kind.
-    pub fn open_stream(&self, kind: StreamKind, version: Version) -> OpenStream {
+    pub(crate) fn open_stream(&self, kind: StreamKind, version: Version) -> OpenStream {
         self.set_program(Program::Etcd(version));
         self.retry_now();
         let mut streams = self.streams.lock();
@@ -271,7 +276,7 @@ impl RemoteMember {
     }
 
     /// Forgets a stream that has ended.
-    pub fn close_stream(&self, kind: StreamKind, number: u64) {
+    pub(crate) fn close_stream(&self, kind: StreamKind, number: u64) {
         let mut streams = self.streams.lock();
         let stream = streams.of(kind);
         if stream.as_ref().is_some_and(|stream| stream.number == number) {
@@ -285,7 +290,7 @@ impl RemoteMember {
         streams.append.is_some() || streams.message.is_some()
     }
 
-    pub fn set_program(&self, program: Program) {
+    pub(crate) fn set_program(&self, program: Program) {
         self.program.send_if_modified(|current| {
             let changed = *current != program;
             if changed {
@@ -297,7 +302,7 @@ impl RemoteMember {
     }
 
     /// Logs why the member cannot be reached: as a warning if the reason is new, otherwise at debug level.
-    pub fn log_unreachable(&self, url: &str, reason: &str) {
+    pub(crate) fn log_unreachable(&self, url: &str, reason: &str) {
         let mut state = self.state.lock();
         let error = format!("{url}: {reason}");
         if state.last_error == error {

@@ -20,45 +20,45 @@ const RENEWALS_MAX: usize = 256;
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct LeaseInternalRequest {
     #[prost(message, optional, tag = "1")]
-    pub time_to_live: Option<pb::LeaseTimeToLiveRequest>,
+    pub(crate) time_to_live: Option<pb::LeaseTimeToLiveRequest>,
 }
 
 /// `leasepb.LeaseInternalResponse`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct LeaseInternalResponse {
     #[prost(message, optional, tag = "1")]
-    pub time_to_live: Option<pb::LeaseTimeToLiveResponse>,
+    pub(crate) time_to_live: Option<pb::LeaseTimeToLiveResponse>,
 }
 
 /// Body of `GET /members/hashkv`.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct HashRequest {
     #[serde(default)]
-    pub revision: i64,
+    pub(crate) revision: i64,
 }
 
 /// Response to `GET /members/hashkv`. Go leaves out numbers that are 0.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct HashResponse {
     #[serde(default)]
-    pub header: HashHeader,
+    pub(crate) header: HashHeader,
     #[serde(default)]
-    pub hash: u32,
+    pub(crate) hash: u32,
     #[serde(default)]
-    pub compact_revision: i64,
+    pub(crate) compact_revision: i64,
     #[serde(default)]
-    pub hash_revision: i64,
+    pub(crate) hash_revision: i64,
 }
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct HashHeader {
     #[serde(default)]
-    pub revision: i64,
+    pub(crate) revision: i64,
 }
 
 impl Client {
     /// Renews leases in order. Returns the TTLs of the first ones, at least of one.
-    pub async fn renew_leases(&self, urls: &[String], ids: &[i64]) -> Result<Vec<i64>, Error> {
+    pub(crate) async fn renew_leases(&self, urls: &[String], ids: &[i64]) -> Result<Vec<i64>, Error> {
         let mut connection = self.open(urls).await?;
         let mut ttls = Vec::new();
         for id in ids.iter().take(RENEWALS_MAX) {
@@ -87,7 +87,7 @@ impl Client {
     }
 
     /// Returns the remaining time to live of a lease.
-    pub async fn time_to_live(
+    pub(crate) async fn time_to_live(
         &self,
         urls: &[String],
         request: pb::LeaseTimeToLiveRequest,
@@ -116,7 +116,7 @@ impl Client {
     }
 
     /// Promotes a learner.
-    pub async fn promote(
+    pub(crate) async fn promote(
         &self,
         urls: &[String],
         learner: MemberId,
@@ -137,7 +137,7 @@ impl Client {
     }
 
     /// Returns the hash of the member's keys at a revision.
-    pub async fn hash_kv(&self, urls: &[String], revision: i64) -> Result<pb::HashKvResponse, Error> {
+    pub(crate) async fn hash_kv(&self, urls: &[String], revision: i64) -> Result<pb::HashKvResponse, Error> {
         let mut connection = self.open(urls).await?;
         let request = serde_json::to_vec(&HashRequest { revision }).unwrap_or_default();
         let answer = self

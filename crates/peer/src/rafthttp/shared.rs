@@ -24,33 +24,33 @@ const SELF_ANNOUNCED_MAX: usize = 16;
 
 pub(crate) struct Shared {
     /// Protocol between members that run Quorate.
-    pub quorate: crate::Peers,
-    pub identity: Identity,
-    pub connector: Arc<dyn Connector>,
-    pub connect_timeout: Duration,
-    pub request_timeout: Duration,
-    pub databases: Arc<dyn Databases>,
+    pub(crate) quorate: crate::Peers,
+    pub(crate) identity: Identity,
+    pub(crate) connector: Arc<dyn Connector>,
+    pub(crate) connect_timeout: Duration,
+    pub(crate) request_timeout: Duration,
+    pub(crate) databases: Arc<dyn Databases>,
     /// Directory for databases that are being received.
-    pub snapshot_dir: PathBuf,
+    pub(crate) snapshot_dir: PathBuf,
     /// Number of the next file in it.
-    pub next_file: AtomicU64,
+    pub(crate) next_file: AtomicU64,
     /// Conversions and transfers of snapshots take disk bandwidth that the log needs too.
-    pub snapshots: Semaphore,
-    pub contexts: ReadContexts,
-    pub runtime: Handle,
-    pub peers: RwLock<HashMap<u64, Arc<RemoteMember>>>,
-    pub inbox: OnceLock<Arc<dyn Inbox>>,
+    pub(crate) snapshots: Semaphore,
+    pub(crate) contexts: ReadContexts,
+    pub(crate) runtime: Handle,
+    pub(crate) peers: RwLock<HashMap<u64, Arc<RemoteMember>>>,
+    pub(crate) inbox: OnceLock<Arc<dyn Inbox>>,
     /// Another member has reported that this one was removed from the cluster.
-    pub removed: watch::Sender<bool>,
-    pub stopped: watch::Sender<bool>,
+    pub(crate) removed: watch::Sender<bool>,
+    pub(crate) stopped: watch::Sender<bool>,
 }
 
 impl Shared {
-    pub fn peer(&self, id: MemberId) -> Option<Arc<RemoteMember>> {
+    pub(crate) fn peer(&self, id: MemberId) -> Option<Arc<RemoteMember>> {
         self.peers.read().get(&id.0).cloned()
     }
 
-    pub fn client(&self, to: MemberId) -> Client {
+    pub(crate) fn client(&self, to: MemberId) -> Client {
         Client {
             identity: self.identity.clone(),
             connector: self.connector.clone(),
@@ -61,7 +61,7 @@ impl Shared {
 
     /// Adds a member, or updates the URLs of a known one. `self_announced` URLs come from the member itself, and never
     /// replace those of the cluster's membership.
-    pub fn add(self: &Arc<Self>, id: MemberId, urls: Vec<String>, self_announced: bool) {
+    pub(crate) fn add(self: &Arc<Self>, id: MemberId, urls: Vec<String>, self_announced: bool) {
         if id == self.identity.member || id.0 == 0 || *self.stopped.borrow() {
             return;
         }
@@ -81,7 +81,7 @@ impl Shared {
 
     /// Passes messages from a member that runs etcd to raft. Drops those that are invalid, because raft resends what
     /// matters.
-    pub fn step(&self, from: MemberId, messages: Vec<Message>) {
+    pub(crate) fn step(&self, from: MemberId, messages: Vec<Message>) {
         // These can come from a stream that this member has opened, which the check of incoming requests does not cover.
         let Some(inbox) = self.inbox.get().filter(|_| !self.quorate.is_new()) else {
             return;
@@ -119,26 +119,26 @@ impl Shared {
     }
 
     /// Queues raft messages for a member, whatever it runs.
-    pub fn send(&self, to: MemberId, messages: Vec<Bytes>) {
+    pub(crate) fn send(&self, to: MemberId, messages: Vec<Bytes>) {
         match self.peer(to) {
             Some(peer) => peer.send(messages, &self.quorate),
             None => self.quorate.send(to.0, messages),
         }
     }
 
-    pub fn report_unreachable(&self, id: MemberId) {
+    pub(crate) fn report_unreachable(&self, id: MemberId) {
         if let Some(inbox) = self.inbox.get() {
             inbox.report_unreachable(id);
         }
     }
 
-    pub fn report_snapshot(&self, id: MemberId, ok: bool) {
+    pub(crate) fn report_snapshot(&self, id: MemberId, ok: bool) {
         if let Some(inbox) = self.inbox.get() {
             inbox.report_snapshot(id, ok);
         }
     }
 
-    pub fn on_removed(&self) {
+    pub(crate) fn on_removed(&self) {
         self.removed.send_replace(true);
     }
 }

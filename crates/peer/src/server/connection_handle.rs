@@ -12,7 +12,7 @@ const CLAIMS_MAX: usize = 64;
 
 /// Control over the connection of a request, among the extensions of the request.
 #[derive(Clone, Default)]
-pub struct ConnectionHandle(Arc<ConnectionState>);
+pub(crate) struct ConnectionHandle(Arc<ConnectionState>);
 
 #[derive(Default)]
 struct ConnectionState {
@@ -67,12 +67,12 @@ impl ConnectionHandle {
 
     /// Records that a member has identified itself on this connection and was accepted. Connections without this are
     /// closed first when there are too many.
-    pub fn set_authenticated(&self) {
+    pub(crate) fn set_authenticated(&self) {
         self.0.authenticated.store(true, Ordering::Relaxed);
     }
 
     /// Closes the connection without waiting for requests or for data that the client does not read.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         self.0.close.notify_one();
     }
 

@@ -35,17 +35,17 @@ pub(super) struct Router {
 }
 
 impl Router {
-    pub fn new(service: Service) -> Router {
+    pub(crate) fn new(service: Service) -> Router {
         let grpc =
             PeerServer::new(service.clone()).max_decoding_message_size(service.shared.message_bytes_max);
         Router { service, grpc }
     }
 
-    pub fn authenticator(&self) -> Option<Arc<Authenticator>> {
+    pub(crate) fn authenticator(&self) -> Option<Arc<Authenticator>> {
         self.service.shared.authenticator.clone()
     }
 
-    pub async fn route(self, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn route(self, request: Request<Incoming>) -> Response<Body> {
         let kind = request.headers().get(CONTENT_TYPE).map(|kind| kind.as_bytes());
         // Members use HTTP/2. A web page that rebinds its name to this member could send gRPC over HTTP/1.
         let is_grpc = request.version() == Version::HTTP_2

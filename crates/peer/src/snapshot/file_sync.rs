@@ -33,7 +33,7 @@ pub(super) mod tests {
     use std::os::fd::OwnedFd;
 
     /// A pipe, which cannot be synced.
-    pub fn unsyncable() -> File {
+    pub(crate) fn unsyncable() -> File {
         OwnedFd::from(io::pipe().unwrap().1).into()
     }
 

@@ -25,13 +25,13 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use url::Url;
 
-pub const CLUSTER: ClusterId = ClusterId(0xc1);
+pub(crate) const CLUSTER: ClusterId = ClusterId(0xc1);
 
 /// Timeout for every wait; longer than any of them takes, even on a slow machine.
-pub const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a raft message (type, to, from) with a body that is not part of raft's format; enough for a transport.
-pub fn message(from: MemberId, body: &str) -> Bytes {
+pub(crate) fn message(from: MemberId, body: &str) -> Bytes {
     let mut bytes = vec![0x08, 0x03, 0x10, 0x01, 0x18, from.0 as u8];
     bytes.extend_from_slice(&[0x62, body.len() as u8]);
     bytes.extend_from_slice(body.as_bytes());
@@ -39,27 +39,27 @@ pub fn message(from: MemberId, body: &str) -> Bytes {
 }
 
 /// Computes a checksum independently of the product code, as the protocol description defines it.
-pub fn checksum<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u32 {
+pub(crate) fn checksum<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u32 {
     let framed = parts.into_iter();
     let framed = framed.flat_map(|part| [&(part.len() as u64).to_le_bytes(), part].concat());
     crc32c::crc32c(&framed.collect::<Vec<u8>>())
 }
 
 /// Returns a batch with a correct checksum.
-pub fn batch(messages: Vec<Bytes>) -> RaftBatch {
+pub(crate) fn batch(messages: Vec<Bytes>) -> RaftBatch {
     RaftBatch {
         crc: checksum(messages.iter().map(|message| &message[..])),
         messages,
     }
 }
 
-pub fn body(message: &Bytes) -> String {
+pub(crate) fn body(message: &Bytes) -> String {
     String::from_utf8_lossy(&message[8..]).into_owned()
 }
 
 /// Everything passed to raft so far.
 #[derive(Clone, Debug, Default)]
-pub struct Received {
+pub(crate) struct Received {
     pub messages: Vec<Bytes>,
     pub batches: usize,
     pub snapshots: Vec<(Bytes, PathBuf)>,
@@ -69,14 +69,14 @@ pub struct Received {
 }
 
 #[derive(Default)]
-pub struct FakeRaft {
+pub(crate) struct FakeRaft {
     received: watch::Sender<Received>,
     pub removed: Mutex<HashSet<MemberId>>,
 }
 
 impl FakeRaft {
     /// Waits until the received data fulfil a condition.
-    pub async fn until(&self, what: &str, condition: impl FnMut(&Received) -> bool) -> Received {
+    pub(crate) async fn until(&self, what: &str, condition: impl FnMut(&Received) -> bool) -> Received {
         let mut received = self.received.subscribe();
         let waiting = received.wait_for(condition);
         match tokio::time::timeout(TIMEOUT, waiting).await {
@@ -85,7 +85,7 @@ impl FakeRaft {
         }
     }
 
-    pub fn now(&self) -> Received {
+    pub(crate) fn now(&self) -> Received {
         self.received.borrow().clone()
     }
 }
@@ -135,14 +135,14 @@ impl Inbox for FakeRaft {
 }
 
 /// Connections that can all be cut, at once or after a number of bytes.
-pub struct Network {
+pub(crate) struct Network {
     generation: watch::Sender<u64>,
     bytes_left: AtomicI64,
     pub written: AtomicU64,
 }
 
 impl Network {
-    pub fn new() -> Arc<Self> {
+    pub(crate) fn new() -> Arc<Self> {
         Arc::new(Self {
             generation: watch::Sender::new(0),
             bytes_left: AtomicI64::new(i64::MAX),
@@ -151,17 +151,17 @@ impl Network {
     }
 
     /// Cuts all open connections.
-    pub fn cut(&self) {
+    pub(crate) fn cut(&self) {
         self.generation.send_modify(|generation| *generation += 1);
     }
 
     /// Cuts all connections once this many further bytes were written.
-    pub fn cut_after(&self, bytes: i64) {
+    pub(crate) fn cut_after(&self, bytes: i64) {
         self.bytes_left.store(bytes, Ordering::SeqCst);
     }
 }
 
-pub struct CuttableConnector(pub Arc<Network>);
+pub(crate) struct CuttableConnector(pub Arc<Network>);
 
 impl Connector for CuttableConnector {
     fn connect(&self, url: Url) -> BoxFuture<'static, io::Result<BoxIo>> {
@@ -178,7 +178,7 @@ impl Connector for CuttableConnector {
 }
 
 /// Connector of a member whose firewall blocks all outgoing connections.
-pub struct FailingConnector;
+pub(crate) struct FailingConnector;
 
 impl Connector for FailingConnector {
     fn connect(&self, _: Url) -> BoxFuture<'static, io::Result<BoxIo>> {
@@ -244,7 +244,7 @@ impl AsyncWrite for CuttableIo {
 }
 
 /// Member that listens on a free port.
-pub struct Node {
+pub(crate) struct Node {
     pub id: MemberId,
     pub url: String,
     pub peers: Peers,
@@ -258,11 +258,11 @@ pub struct Node {
 }
 
 impl Node {
-    pub async fn start(id: u64) -> Self {
+    pub(crate) async fn start(id: u64) -> Self {
         Self::start_in(CLUSTER, id).await
     }
 
-    pub async fn start_in(cluster: ClusterId, id: u64) -> Self {
+    pub(crate) async fn start_in(cluster: ClusterId, id: u64) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
         let url = format!("http://{}", listener.local_addr().expect("address"));
         let network = Network::new();
@@ -271,7 +271,7 @@ impl Node {
     }
 
     /// Starts a member that passes requests to `node`.
-    pub async fn serve(node: &node::Handle) -> Self {
+    pub(crate) async fn serve(node: &node::Handle) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
         let url = format!("http://{}", listener.local_addr().expect("address"));
         let ids = (CLUSTER, node.member_id().0);
@@ -286,7 +286,7 @@ impl Node {
     }
 
     /// Starts a member that cannot connect to others.
-    pub async fn start_without_outgoing(id: u64) -> Self {
+    pub(crate) async fn start_without_outgoing(id: u64) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
         let url = format!("http://{}", listener.local_addr().expect("address"));
         Self::start_with(
@@ -299,7 +299,7 @@ impl Node {
         )
     }
 
-    pub fn start_with(
+    pub(crate) fn start_with(
         cluster: ClusterId,
         id: u64,
         url: String,
@@ -375,17 +375,17 @@ impl Node {
     }
 
     /// Adds the other node as a peer.
-    pub fn add_peer(&self, other: &Node) {
+    pub(crate) fn add_peer(&self, other: &Node) {
         self.peers.add(other.id, vec![other.url.clone()]);
     }
 
-    pub fn send(&self, to: &Node, bodies: &[&str]) {
+    pub(crate) fn send(&self, to: &Node, bodies: &[&str]) {
         let messages = bodies.iter().map(|body| message(self.id, body)).collect();
         raft_engine::Transport::send(&self.peers, to.id.0, messages);
     }
 
     /// Waits for the connection to the other node. Raft would send heartbeats until it is up.
-    pub async fn connected(&self, to: &Node) {
+    pub(crate) async fn connected(&self, to: &Node) {
         let connected = async {
             while self.peers.connected_for(to.id).is_none() {
                 tokio::time::sleep(Duration::from_millis(2)).await;
@@ -404,13 +404,13 @@ impl Drop for Node {
 }
 
 /// The node of a cluster with one member.
-pub struct Leader {
+pub(crate) struct Leader {
     pub node: node::Handle,
     _dir: TempDir,
 }
 
 impl Leader {
-    pub async fn start(id: u64) -> Leader {
+    pub(crate) async fn start(id: u64) -> Leader {
         let dir = tempfile::tempdir().expect("tempdir");
         let bootstrap = node::Bootstrap::New {
             member: MemberId(id),
@@ -432,7 +432,7 @@ impl Leader {
     }
 
     /// Grants a lease whose TTL is 100 times its ID.
-    pub async fn grant(&self, id: i64) {
+    pub(crate) async fn grant(&self, id: i64) {
         let request = model::pb::etcdserverpb::LeaseGrantRequest { id, ttl: id * 100 };
         self.node
             .leases()
@@ -442,7 +442,7 @@ impl Leader {
     }
 
     /// Adds a learner that never starts.
-    pub async fn add_learner(&self) -> MemberId {
+    pub(crate) async fn add_learner(&self) -> MemberId {
         let (urls, root) = (vec!["http://b:2380".to_owned()], self.node.root());
         let added = self
             .node

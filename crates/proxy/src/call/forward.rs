@@ -19,7 +19,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 /// Forwards a call whose client sends one message. `map` can change it. Repeats it if no member has received it.
-pub async fn server_stream(
+pub(crate) async fn server_stream(
     proxy: &Proxy,
     lane: Lane,
     request: Request<Body>,
@@ -32,7 +32,7 @@ pub async fn server_stream(
 }
 
 /// Forwards a call whose client sends a stream.
-pub async fn bidi_stream(proxy: &Proxy, request: Request<Body>) -> Result<Response<Body>, Status> {
+pub(crate) async fn bidi_stream(proxy: &Proxy, request: Request<Body>) -> Result<Response<Body>, Status> {
     let (head, body) = request.into_parts();
     let body = SharedBody(Arc::new(Mutex::new(body)));
     relay(proxy, Lane::Relayed, head, || Body::new(body.clone())).await

@@ -11,18 +11,18 @@ use tonic::Status;
 use tonic::body::Body;
 
 /// Bytes before a message: the compression flag and the length.
-pub const PREFIX_LEN: usize = 5;
+pub(crate) const PREFIX_LEN: usize = 5;
 
 /// A body that has been received to its end.
-pub struct Received {
+pub(crate) struct Received {
     /// The message with its prefix; `None` if it is missing or incomplete.
-    pub message: Option<Bytes>,
+    pub(crate) message: Option<Bytes>,
     /// The trailers; empty without any.
-    pub trailers: HeaderMap,
+    pub(crate) trailers: HeaderMap,
 }
 
 /// Receives a body with at most one message. `admit` gets the length of the message before its content has arrived.
-pub async fn receive(
+pub(crate) async fn receive(
     body: &mut Body,
     mut admit: impl FnMut(usize) -> Result<(), Status>,
 ) -> Result<Received, Status> {
@@ -76,7 +76,7 @@ pub(crate) fn map<T: Message + Default>(body: Body, change: impl Fn(T) -> T + Se
 }
 
 /// Encodes a message with its prefix.
-pub fn encode(message: &impl Message) -> Bytes {
+pub(crate) fn encode(message: &impl Message) -> Bytes {
     let len = message.encoded_len();
     let mut bytes = Vec::with_capacity(PREFIX_LEN + len);
     bytes.put_u8(0);
@@ -86,7 +86,7 @@ pub fn encode(message: &impl Message) -> Bytes {
 }
 
 /// Decodes a complete message with its prefix.
-pub fn decode<T: Message + Default>(message: &Bytes) -> Result<T, Status> {
+pub(crate) fn decode<T: Message + Default>(message: &Bytes) -> Result<T, Status> {
     if message[0] != 0 {
         return Err(Status::unimplemented(
             "grpc: a compressed message needs the header grpc-encoding: gzip",
@@ -97,14 +97,14 @@ pub fn decode<T: Message + Default>(message: &Bytes) -> Result<T, Status> {
 }
 
 /// Returns the response of a successful call. `message` has its prefix.
-pub fn response(message: Bytes) -> Response<Body> {
+pub(crate) fn response(message: Bytes) -> Response<Body> {
     let trailers = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
     let frames = [Frame::data(message), Frame::trailers(trailers)].map(Ok::<_, Status>);
     response_with(Body::new(StreamBody::new(futures::stream::iter(frames))))
 }
 
 /// Returns a gRPC response whose body has its messages and its status.
-pub fn response_with(body: Body) -> Response<Body> {
+pub(crate) fn response_with(body: Body) -> Response<Body> {
     let mut response = Response::new(body);
     let content_type = HeaderValue::from_static("application/grpc");
     response.headers_mut().insert(CONTENT_TYPE, content_type);

@@ -9,7 +9,7 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 
 /// Counters of the API's methods. Other methods are not counted, because clients could invent any number of names.
-pub struct Methods {
+pub(crate) struct Methods {
     /// Indexed by method.
     started: Vec<IntCounter>,
     handled: IntCounterVec,
@@ -17,7 +17,7 @@ pub struct Methods {
 
 impl Methods {
     /// Registers the metrics.
-    pub fn new(registry: &Registry) -> prometheus::Result<Methods> {
+    pub(crate) fn new(registry: &Registry) -> prometheus::Result<Methods> {
         let started = IntCounterVec::new(
             Opts::new("grpc_server_started_total", "Number of calls that have begun."),
             &["grpc_type", "grpc_service", "grpc_method"],
@@ -36,7 +36,7 @@ impl Methods {
     }
 
     /// Counts a call that begins. Returns the counters for its end, by status code.
-    pub fn begin(&self, method: Rpc) -> CallEnd {
+    pub(crate) fn begin(&self, method: Rpc) -> CallEnd {
         self.started[method as usize].inc();
         CallEnd {
             method,
@@ -50,7 +50,7 @@ fn labels(method: Rpc) -> [&'static str; 3] {
 }
 
 /// Counts the end of a call, once. A call that is dropped before has been canceled by its client.
-pub struct CallEnd {
+pub(crate) struct CallEnd {
     method: Rpc,
     handled: Option<IntCounterVec>,
 }
@@ -73,7 +73,7 @@ impl Drop for CallEnd {
 }
 
 /// Counts the status at the end of the response: in the trailers, or in the headers if there is no message.
-pub fn counted(response: Response<Body>, mut end: CallEnd) -> Response<Body> {
+pub(crate) fn counted(response: Response<Body>, mut end: CallEnd) -> Response<Body> {
     let status = |headers: &HeaderMap| Some(Code::from_bytes(headers.get(Status::GRPC_STATUS)?.as_bytes()));
     if let Some(code) = status(response.headers()) {
         end.record(code);

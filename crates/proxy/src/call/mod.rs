@@ -1,7 +1,7 @@
 //! Passes calls of any method to the cluster, and limits and counts them.
 
-pub mod forward;
-pub mod messages;
-pub mod metrics;
-pub mod turns;
-pub mod unary;
+pub(crate) mod forward;
+pub(crate) mod messages;
+pub(crate) mod metrics;
+pub(crate) mod turns;
+pub(crate) mod unary;

@@ -16,7 +16,7 @@ const PRUNE_FROM: usize = 1024;
 
 /// The queues of all connections.
 #[derive(Default)]
-pub struct Turns(Mutex<Queues>);
+pub(crate) struct Turns(Mutex<Queues>);
 
 #[derive(Default)]
 struct Queues {
@@ -28,7 +28,7 @@ struct Queues {
 
 impl Turns {
     /// Waits until the connection may send another call. The turn lasts until the result is dropped.
-    pub async fn take(&self, connection: &Arc<ConnectionMemory>) -> Option<OwnedSemaphorePermit> {
+    pub(crate) async fn take(&self, connection: &Arc<ConnectionMemory>) -> Option<OwnedSemaphorePermit> {
         self.queue(Arc::as_ptr(connection).addr())
             .acquire_owned()
             .await

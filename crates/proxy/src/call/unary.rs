@@ -30,9 +30,9 @@ const ABANDONED_TIMEOUT: Duration = Duration::from_secs(10);
 const STATE_BYTES: usize = 16 << 10;
 
 /// The call of a client.
-pub struct Call {
+pub(crate) struct Call {
     /// The proxy that serves it.
-    pub proxy: Arc<Proxy>,
+    pub(crate) proxy: Arc<Proxy>,
     method: Rpc,
     /// The client's metadata for the cluster: token, version and trace.
     headers: HeaderMap,
@@ -44,7 +44,7 @@ pub struct Call {
 
 /// Receives the request of a call, runs `handler` until the client's deadline, and returns its response. The handler
 /// gets and returns messages with their prefix.
-pub async fn serve<F>(
+pub(crate) async fn serve<F>(
     proxy: Arc<Proxy>,
     method: Rpc,
     request: Request<Body>,
@@ -72,7 +72,7 @@ where
 }
 
 /// Like [`serve`], for a handler of decoded messages.
-pub async fn serve_decoded<Q, A, F>(
+pub(crate) async fn serve_decoded<Q, A, F>(
     proxy: Arc<Proxy>,
     method: Rpc,
     request: Request<Body>,
@@ -93,7 +93,7 @@ where
 }
 
 /// Receives the only message of a client, with its prefix.
-pub async fn receive_request(proxy: &Proxy, body: &mut Body) -> Result<Bytes, Status> {
+pub(crate) async fn receive_request(proxy: &Proxy, body: &mut Body) -> Result<Bytes, Status> {
     let received = messages::receive(body, |len| proxy.check_size(len)).await?;
     received
         .message
@@ -102,7 +102,7 @@ pub async fn receive_request(proxy: &Proxy, body: &mut Body) -> Result<Bytes, St
 
 impl Call {
     /// Creates a call with the client's headers. Drops those that belong to its connection.
-    pub fn new(
+    pub(crate) fn new(
         proxy: Arc<Proxy>,
         method: Rpc,
         mut headers: HeaderMap,
@@ -122,12 +122,12 @@ impl Call {
     }
 
     /// Returns the caller's authentication token; empty without one.
-    pub fn token(&self) -> Bytes {
+    pub(crate) fn token(&self) -> Bytes {
         crate::watches::token(&self.headers)
     }
 
     /// Sends a request of the call's method to the cluster.
-    pub async fn send<A: Message + Default>(
+    pub(crate) async fn send<A: Message + Default>(
         &self,
         request: &impl Message,
         retry: Retry,
@@ -136,7 +136,7 @@ impl Call {
     }
 
     /// Sends a request of any method on behalf of the caller. An error of `check` counts as one of the member.
-    pub async fn send_as<A: Message + Default>(
+    pub(crate) async fn send_as<A: Message + Default>(
         &self,
         method: Rpc,
         request: &impl Message,
@@ -158,7 +158,7 @@ impl Call {
     }
 
     /// Passes on a message with its prefix, and returns the response. Repeats it where that is safe.
-    pub async fn forward(self: Arc<Self>, request: Bytes) -> Result<Bytes, Status> {
+    pub(crate) async fn forward(self: Arc<Self>, request: Bytes) -> Result<Bytes, Status> {
         // For a health check, a failure is the answer.
         let is_read =
             self.method.rules().effect == Effect::None && self.method.service() != RpcService::Health;

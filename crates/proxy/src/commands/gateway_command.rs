@@ -30,6 +30,8 @@ Example:
 ";
 
 config::flags! {
+    pub(crate) struct Values;
+
     "Flags" {
         "listen-addr" Text, "HOST:PORT", "127.0.0.1:23790" => Full, "Address to listen on";
         "endpoints" List, "URLS", "127.0.0.1:2379" => Full, "Client URLs of the members";
@@ -54,13 +56,13 @@ struct Options {
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct Search {
     /// Domain with SRV records; empty for no search.
-    pub domain: String,
+    pub(crate) domain: String,
     /// Suffix of the service's name.
-    pub suffix: String,
+    pub(crate) suffix: String,
     /// Accept members without TLS or with an unknown certificate.
-    pub insecure: bool,
+    pub(crate) insecure: bool,
     /// CA certificates that must have signed those of the members.
-    pub trusted_ca: Option<PathBuf>,
+    pub(crate) trusted_ca: Option<PathBuf>,
 }
 
 /// Runs the command; `args` are the arguments after `gateway`.

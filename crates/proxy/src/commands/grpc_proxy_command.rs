@@ -110,13 +110,13 @@ async fn start(values: &Values) -> Result<(), String> {
 
 /// Returns the limits of a member. The file descriptors that it keeps for its store serve connections to the cluster.
 fn resources(values: &Values) -> Result<Resources, String> {
-    let mut resources = Resources::default();
-    resources.connections_max = FdBudget::allocate().map_err(text)?.clients;
-    resources.memory_max = match values.client_memory_bytes {
-        0 => member::system_memory::share_of_clients(1),
-        bytes => usize::try_from(bytes).unwrap_or(usize::MAX),
-    };
-    Ok(resources)
+    Ok(Resources {
+        connections_max: FdBudget::allocate().map_err(text)?.clients,
+        memory_max: match values.client_memory_bytes {
+            0 => member::system_memory::share_of_clients(1),
+            bytes => usize::try_from(bytes).unwrap_or(usize::MAX),
+        },
+    })
 }
 
 async fn bind(address: &str) -> Result<TcpListener, String> {

@@ -18,7 +18,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECTION_BYTES: usize = 32 << 10;
 
 /// Endpoints and their state.
-pub struct TcpProxy {
+pub(crate) struct TcpProxy {
     remotes: Vec<Remote>,
     /// Time until a failed endpoint is tried again.
     retry_delay: Duration,
@@ -32,7 +32,7 @@ struct Remote {
 
 impl TcpProxy {
     /// Creates a proxy. All endpoints are initially considered available.
-    pub fn new(endpoints: Vec<Record>, retry_delay: Duration) -> TcpProxy {
+    pub(crate) fn new(endpoints: Vec<Record>, retry_delay: Duration) -> TcpProxy {
         TcpProxy {
             remotes: endpoints
                 .into_iter()
@@ -47,7 +47,7 @@ impl TcpProxy {
     }
 
     /// Serves a listener; never returns. Connections for which `memory_bytes` has no room wait in the kernel.
-    pub async fn run(self: Arc<Self>, listener: TcpListener, memory_bytes: usize) {
+    pub(crate) async fn run(self: Arc<Self>, listener: TcpListener, memory_bytes: usize) {
         let endpoints: Vec<String> = self
             .remotes
             .iter()

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tonic::Status;
 
 /// Handles a read.
-pub async fn range(call: Arc<Call>, request: RangeRequest) -> Result<RangeResponse, Status> {
+pub(crate) async fn range(call: Arc<Call>, request: RangeRequest) -> Result<RangeResponse, Status> {
     let proxy = &*call.proxy;
     // Other reads may not be stale.
     let is_cached = request.serializable && !proxy.ordered_reads;
@@ -56,14 +56,14 @@ pub async fn range(call: Arc<Call>, request: RangeRequest) -> Result<RangeRespon
 
 /// Ranges that a call may write. Removes their responses from the cache at the end of the call, also if it fails or the
 /// client cancels it: the cluster may have executed it.
-pub struct Written<'a> {
+pub(crate) struct Written<'a> {
     proxy: &'a Proxy,
     ranges: Vec<KeyRange>,
 }
 
 impl Written<'_> {
     /// Call before sending the request.
-    pub fn new(proxy: &Proxy, ranges: Vec<KeyRange>) -> Written<'_> {
+    pub(crate) fn new(proxy: &Proxy, ranges: Vec<KeyRange>) -> Written<'_> {
         Written { proxy, ranges }
     }
 }
@@ -81,7 +81,7 @@ impl Drop for Written<'_> {
 }
 
 /// Handles a write of one key.
-pub async fn put(call: Arc<Call>, mut request: PutRequest) -> Result<PutResponse, Status> {
+pub(crate) async fn put(call: Arc<Call>, mut request: PutRequest) -> Result<PutResponse, Status> {
     let proxy = &*call.proxy;
     let _written = Written::new(proxy, vec![KeyRange::Single(request.key.clone())]);
     proxy.namespace.put(&mut request).map_err(rejected)?;
@@ -92,7 +92,7 @@ pub async fn put(call: Arc<Call>, mut request: PutRequest) -> Result<PutResponse
 }
 
 /// Handles a deletion.
-pub async fn delete_range(
+pub(crate) async fn delete_range(
     call: Arc<Call>,
     mut request: DeleteRangeRequest,
 ) -> Result<DeleteRangeResponse, Status> {
@@ -107,7 +107,7 @@ pub async fn delete_range(
 }
 
 /// Handles a transaction.
-pub async fn txn(call: Arc<Call>, mut request: TxnRequest) -> Result<TxnResponse, Status> {
+pub(crate) async fn txn(call: Arc<Call>, mut request: TxnRequest) -> Result<TxnResponse, Status> {
     let proxy = &*call.proxy;
     let mut ranges = Vec::new();
     collect_writes(&request, &mut ranges);

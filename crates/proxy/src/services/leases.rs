@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tonic::Status;
 
 /// Handles a request for the remaining time of a lease. Leaves out the keys of other namespaces.
-pub async fn time_to_live(
+pub(crate) async fn time_to_live(
     call: Arc<Call>,
     request: LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, Status> {

@@ -26,23 +26,23 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Registration of a proxy.
 #[derive(Clone, Debug, Default)]
-pub struct Registration {
+pub(crate) struct Registration {
     /// Address for clients; empty to show them the members of the cluster.
-    pub advertised: String,
+    pub(crate) advertised: String,
     /// Prefix of the keys that all proxies share; empty without registration.
-    pub prefix: String,
+    pub(crate) prefix: String,
     /// Time to live of the key, in seconds.
-    pub ttl: i64,
+    pub(crate) ttl: i64,
 }
 
 /// The registered proxies.
 #[derive(Default)]
-pub struct Members {
+pub(crate) struct Members {
     by_key: Mutex<BTreeMap<Vec<u8>, Member>>,
 }
 
 /// Handles a request for the member list.
-pub async fn list(call: Arc<Call>, request: MemberListRequest) -> Result<MemberListResponse, Status> {
+pub(crate) async fn list(call: Arc<Call>, request: MemberListRequest) -> Result<MemberListResponse, Status> {
     let proxy = &*call.proxy;
     let registration = &proxy.registration;
     if registration.advertised.is_empty() {
@@ -63,7 +63,7 @@ pub async fn list(call: Arc<Call>, request: MemberListRequest) -> Result<MemberL
 }
 
 /// Keeps this proxy registered. Never returns.
-pub async fn register(proxy: Arc<Proxy>) {
+pub(crate) async fn register(proxy: Arc<Proxy>) {
     loop {
         match register_once(&proxy).await {
             Ok(()) => warn!("session expired; possible network partition or server restart"),
@@ -97,7 +97,7 @@ async fn register_once(proxy: &Proxy) -> rpc_client::Result<()> {
 }
 
 /// Keeps the list of registered proxies up to date. Never returns.
-pub async fn follow(proxy: Arc<Proxy>) {
+pub(crate) async fn follow(proxy: Arc<Proxy>) {
     loop {
         let Err(error) = follow_once(&proxy).await;
         warn!(%error, "failed to watch the registered proxies");
@@ -152,7 +152,7 @@ fn member(kv: &KeyValue) -> Option<Member> {
 }
 
 /// Replaces the endpoints with the client URLs of the cluster's members, each time after this interval. Never returns.
-pub async fn sync_endpoints(proxy: Arc<Proxy>, interval: Duration) {
+pub(crate) async fn sync_endpoints(proxy: Arc<Proxy>, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;
         let call = |channel: Channel| async {

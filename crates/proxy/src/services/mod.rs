@@ -1,6 +1,6 @@
 //! Methods whose messages the proxy must understand.
 
-pub mod kv;
-pub mod leases;
-pub mod members;
+pub(crate) mod kv;
+pub(crate) mod leases;
+pub(crate) mod members;
 pub(crate) mod queues;

@@ -5,7 +5,7 @@ use model::pb::etcdserverpb::WatchCreateRequest;
 
 /// Range, options and caller of a watch. Watches with equal interests receive the same events.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub struct Interest {
+pub(crate) struct Interest {
     key: Bytes,
     range_end: Bytes,
     /// Sorted, without duplicates.
@@ -19,14 +19,14 @@ pub struct Interest {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Caller {
     /// Authentication token; empty without authentication.
-    pub token: Bytes,
+    pub(crate) token: Bytes,
     /// Whether the stream must end when the cluster has no leader.
-    pub requires_leader: bool,
+    pub(crate) requires_leader: bool,
 }
 
 impl Interest {
     /// Returns the interest of a request.
-    pub fn new(request: &WatchCreateRequest, caller: Caller) -> Interest {
+    pub(crate) fn new(request: &WatchCreateRequest, caller: Caller) -> Interest {
         let mut filters = request.filters.clone();
         filters.sort_unstable();
         filters.dedup();
@@ -41,13 +41,13 @@ impl Interest {
     }
 
     /// Returns the caller.
-    pub fn caller(&self) -> &Caller {
+    pub(crate) fn caller(&self) -> &Caller {
         &self.caller
     }
 
     /// Returns the request that creates the upstream watch. Fragments and progress reports are always requested, and
     /// hidden from the clients that did not ask for them.
-    pub fn request(&self, start_revision: i64) -> WatchCreateRequest {
+    pub(crate) fn request(&self, start_revision: i64) -> WatchCreateRequest {
         WatchCreateRequest {
             key: self.key.clone(),
             range_end: self.range_end.clone(),

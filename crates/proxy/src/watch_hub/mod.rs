@@ -17,7 +17,8 @@ mod requests;
 mod shared_watch;
 mod stream;
 
-pub use interest::{Caller, Interest};
+pub use interest::Caller;
+pub(crate) use interest::Interest;
 pub(crate) use stream::NO_WATCH;
 
 use bytes::Bytes;
@@ -34,7 +35,6 @@ const EVENT_OVERHEAD: usize = 64;
 
 support::seeded_bugs::declare! {
     /// Bugs that the test with random clients must find.
-    #[doc(hidden)]
     #[non_exhaustive]
     pub enum ProxyBug {
         /// Watchers whose events found no memory never continue.
@@ -114,18 +114,18 @@ impl WatchHub {
     }
 
     /// Returns the number of watchers that need no upstream watch of their own.
-    pub fn coalesced_watchers(&self) -> usize {
+    pub(crate) fn coalesced_watchers(&self) -> usize {
         let saved = |shared: &SharedWatch| shared.watchers.len().saturating_sub(1);
         self.shared.values().map(saved).sum()
     }
 
     /// Returns the number of upstream watches.
-    pub fn upstream_watches(&self) -> usize {
+    pub(crate) fn upstream_watches(&self) -> usize {
         self.shared.len()
     }
 
     /// Returns the number of responses with events that the cluster did not have to send since the last call.
-    pub fn take_coalesced_events(&mut self) -> u64 {
+    pub(crate) fn take_coalesced_events(&mut self) -> u64 {
         std::mem::take(&mut self.coalesced_events)
     }
 
@@ -149,7 +149,6 @@ impl WatchHub {
 
     /// Like [`WatchHub::receive`], but asks `charge` before it queues events, with the stream, the memory of its queue, and
     /// the memory to add. After a refusal, the stream's watchers pause until [`WatchHub::memory_available`].
-    #[doc(hidden)]
     pub fn receive_within(
         &mut self,
         id: u64,
@@ -181,7 +180,7 @@ impl WatchHub {
     }
 
     /// Ends the streams of all clients that use an upstream watch, because it cannot be continued.
-    pub fn fail(&mut self, id: u64, error: &Status) {
+    pub(crate) fn fail(&mut self, id: u64, error: &Status) {
         let Some(shared) = self.shared.get(&id) else {
             return;
         };

@@ -23,29 +23,12 @@ impl WatchHub {
         self.streams.remove(&stream_id);
     }
 
-    /// Ends a stream with an error, and discards its queue. The client has received all events before some revision,
-    /// and none after it.
-    pub fn abort(&mut self, stream_id: u64, error: Status) {
-        self.remove_watchers(stream_id);
-        if let Some(stream) = self.streams.get_mut(&stream_id) {
-            while stream.pop().is_some() {}
-            stream.error = Some(error);
-            self.actions.push(Action::Wake(stream_id));
-        }
-    }
-
-    /// Returns the size of a stream's queue in bytes.
-    pub fn queued_bytes(&self, stream_id: u64) -> usize {
-        self.streams.get(&stream_id).map_or(0, Stream::bytes)
-    }
-
     /// Returns the memory of a stream's queue in bytes.
     pub(crate) fn memory_bytes(&self, stream_id: u64) -> usize {
         self.streams.get(&stream_id).map_or(0, Stream::memory_bytes)
     }
 
     /// Lets the watchers of a stream try again after [`WatchHub::receive_within`] found no memory for them.
-    #[doc(hidden)]
     #[seeded_bug(ProxyBug::StaysPaused, stream.lacks_memory = false => stream.lacks_memory = true)]
     pub fn memory_available(&mut self, stream_id: u64) {
         if let Some(stream) = self.streams.get_mut(&stream_id) {
@@ -108,7 +91,7 @@ impl WatchHub {
     }
 
     /// Answers a request for a watcher with the reason why it is not created.
-    pub fn reject(&mut self, stream_id: u64, reason: &str) {
+    pub(crate) fn reject(&mut self, stream_id: u64, reason: &str) {
         if let Some(stream) = self.streams.get_mut(&stream_id) {
             stream.push_control(WatchResponse {
                 header: Some(ResponseHeader::default()),

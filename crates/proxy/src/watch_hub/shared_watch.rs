@@ -14,23 +14,23 @@ use support::seeded_bugs::seeded_bug;
 pub(super) type WatcherId = (u64, i64);
 
 pub(super) struct SharedWatch {
-    pub interest: Arc<Interest>,
+    pub(crate) interest: Arc<Interest>,
     /// All later events will be delivered, starting with this revision. 0 until the cluster has chosen the start.
-    pub next: i64,
+    pub(crate) next: i64,
     /// Whether the cluster has confirmed the watch at least once.
-    pub is_created: bool,
+    pub(crate) is_created: bool,
     /// Whether the watch has received the events of the past, and now follows the cluster.
-    pub is_synced: bool,
+    pub(crate) is_synced: bool,
     /// Header of the last response.
-    pub header: ResponseHeader,
+    pub(crate) header: ResponseHeader,
     /// The watchers, with the first revision that each one needs.
-    pub watchers: BTreeMap<WatcherId, i64>,
+    pub(crate) watchers: BTreeMap<WatcherId, i64>,
     /// Streams that have requested a progress response, with the newest revision that was known to clients.
-    pub awaiting_progress: BTreeMap<u64, i64>,
+    pub(crate) awaiting_progress: BTreeMap<u64, i64>,
 }
 
 impl SharedWatch {
-    pub fn new(interest: Arc<Interest>, start: i64) -> SharedWatch {
+    pub(crate) fn new(interest: Arc<Interest>, start: i64) -> SharedWatch {
         SharedWatch {
             interest,
             next: start,
@@ -46,14 +46,14 @@ impl SharedWatch {
     /// history that others need. It is confirmed with the revision before its start, so that must be known to exist: the
     /// cluster has at least revision `newest`.
     #[seeded_bug(ProxyBug::ConfirmedLate, is_reached => true)]
-    pub fn accepts(&self, start: i64, newest: i64) -> bool {
+    pub(crate) fn accepts(&self, start: i64, newest: i64) -> bool {
         let is_reached = !self.is_created || start <= self.header.revision.max(newest) + 1;
         self.next != 0 && self.next <= start && (self.is_synced || self.next == start) && is_reached
     }
 
     /// Records the cluster's confirmation, the first one or one after a lost connection. Quorate confirms a watch that is
     /// behind with the revision before its start, so only a progress response shows that there is no more.
-    pub fn created(&mut self) {
+    pub(crate) fn created(&mut self) {
         let revision = self.header.revision;
         // Both etcd and Quorate start a watch without a start revision right behind the one that they report.
         let starts_now = self.next == 0;
@@ -77,12 +77,12 @@ impl SharedWatch {
 
     /// Records events up to a revision. The header's revision would be wrong: in etcd it is the newest, while a response of
     /// the past contains only a part of the history.
-    pub fn received(&mut self, last: i64) {
+    pub(crate) fn received(&mut self, last: i64) {
         self.next = self.next.max(last + 1);
     }
 
     /// Records that there are no more events up to a revision. Servers report this only for synced watches.
-    pub fn progressed(&mut self, revision: i64) {
+    pub(crate) fn progressed(&mut self, revision: i64) {
         self.next = self.next.max(revision + 1);
         self.is_synced = true;
     }

@@ -16,27 +16,27 @@ pub(super) const RESPONSE_BYTES: usize = size_of::<(WatchResponse, usize)>();
 
 #[derive(Default)]
 pub(super) struct Stream {
-    pub caller: Caller,
-    pub watchers: BTreeMap<i64, Watcher>,
+    pub(crate) caller: Caller,
+    pub(crate) watchers: BTreeMap<i64, Watcher>,
     /// Watcher whose creation the cluster has not confirmed. Clients match confirmations by their order, so that there
     /// is at most one.
-    pub creating: Option<i64>,
+    pub(crate) creating: Option<i64>,
     /// Number of watchers that wait until the queue has room.
-    pub paused: usize,
+    pub(crate) paused: usize,
     /// Whether they also wait for memory.
-    pub lacks_memory: bool,
+    pub(crate) lacks_memory: bool,
     /// Error that ends the stream.
-    pub error: Option<Status>,
+    pub(crate) error: Option<Status>,
     next_id: i64,
     queue: VecDeque<(WatchResponse, usize)>,
     bytes: usize,
 }
 
 pub(super) struct Watcher {
-    pub interest: Arc<Interest>,
-    pub progress_notify: bool,
-    pub fragment: bool,
-    pub position: Position,
+    pub(crate) interest: Arc<Interest>,
+    pub(crate) progress_notify: bool,
+    pub(crate) fragment: bool,
+    pub(crate) position: Position,
 }
 
 /// Source of a watcher's next events.
@@ -49,7 +49,7 @@ pub(super) enum Position {
 }
 
 impl Stream {
-    pub fn new(caller: Caller) -> Stream {
+    pub(crate) fn new(caller: Caller) -> Stream {
         Stream {
             caller,
             ..Stream::default()
@@ -57,7 +57,7 @@ impl Stream {
     }
 
     /// Returns the requested ID, or the next free one for 0; `None` if the requested ID is in use.
-    pub fn choose_id(&mut self, requested: i64) -> Option<i64> {
+    pub(crate) fn choose_id(&mut self, requested: i64) -> Option<i64> {
         if requested != 0 {
             return (!self.watchers.contains_key(&requested)).then_some(requested);
         }
@@ -69,7 +69,7 @@ impl Stream {
     }
 
     /// Returns the size of the queued responses in bytes. Memory that several streams share counts for each of them.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
@@ -78,18 +78,18 @@ impl Stream {
         self.bytes + self.queue.len() * RESPONSE_BYTES
     }
 
-    pub fn push(&mut self, response: WatchResponse, bytes: usize) {
+    pub(crate) fn push(&mut self, response: WatchResponse, bytes: usize) {
         self.bytes += bytes;
         self.queue.push_back((response, bytes));
     }
 
     /// Queues a response without events.
-    pub fn push_control(&mut self, response: WatchResponse) {
+    pub(crate) fn push_control(&mut self, response: WatchResponse) {
         let bytes = response.encoded_len();
         self.push(response, bytes);
     }
 
-    pub fn pop(&mut self) -> Option<WatchResponse> {
+    pub(crate) fn pop(&mut self) -> Option<WatchResponse> {
         let (response, bytes) = self.queue.pop_front()?;
         self.bytes -= bytes;
         if self.queue.is_empty() {

@@ -14,7 +14,7 @@ const WATCHER_BYTES: usize = 512;
 const UPSTREAM_BYTES: usize = 8 << 10;
 
 /// The charges for the watchers of one stream.
-pub struct WatchMemory {
+pub(crate) struct WatchMemory {
     memory: Arc<ConnectionMemory>,
     /// Bytes of the confirmed watchers, by their ID.
     watchers: HashMap<i64, usize>,
@@ -26,7 +26,7 @@ pub struct WatchMemory {
 
 impl WatchMemory {
     /// Starts without watchers.
-    pub fn new(memory: Arc<ConnectionMemory>) -> WatchMemory {
+    pub(crate) fn new(memory: Arc<ConnectionMemory>) -> WatchMemory {
         WatchMemory {
             memory,
             watchers: HashMap::new(),
@@ -37,7 +37,7 @@ impl WatchMemory {
     }
 
     /// Charges a new watcher, with a watch of its own at the cluster.
-    pub fn begin(&mut self, request: &WatchCreateRequest) -> Result<(), Status> {
+    pub(crate) fn begin(&mut self, request: &WatchCreateRequest) -> Result<(), Status> {
         let request_bytes = request.key.len() + request.range_end.len() + 4 * request.filters.len();
         self.creating = WATCHER_BYTES + request_bytes + UPSTREAM_BYTES;
         self.total += self.creating;
@@ -48,13 +48,13 @@ impl WatchMemory {
     }
 
     /// Records that the new watcher shares a watch at the cluster.
-    pub fn coalesced(&mut self) {
+    pub(crate) fn coalesced(&mut self) {
         self.creating -= UPSTREAM_BYTES;
         self.release(UPSTREAM_BYTES);
     }
 
     /// Follows the confirmations and the ends of watchers in the responses to the client.
-    pub fn observe(&mut self, response: &WatchResponse) {
+    pub(crate) fn observe(&mut self, response: &WatchResponse) {
         if response.created {
             self.watchers
                 .insert(response.watch_id, std::mem::take(&mut self.creating));

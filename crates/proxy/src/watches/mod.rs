@@ -3,10 +3,10 @@
 //! Each upstream watch has a stream of its own. A server reports progress for a whole stream, and only when all its
 //! watches have caught up: on a shared stream, one watch would delay the reports of all others.
 
-pub mod memory;
-pub mod outage;
+pub(crate) mod memory;
+pub(crate) mod outage;
 mod queue;
-pub mod stream;
+pub(crate) mod stream;
 
 use crate::namespace::Namespace;
 use crate::upstream::{Connection, Lane, PROBE_INTERVAL, Upstream, connection_failure};
@@ -45,7 +45,7 @@ const PROGRESS_RETRY: Duration = Duration::from_secs(1);
 const PROGRESS_SPACING: Duration = Duration::from_millis(1);
 
 /// The watches of all clients.
-pub struct Watches {
+pub(crate) struct Watches {
     upstream: Arc<Upstream>,
     namespace: Namespace,
     state: Mutex<State>,
@@ -80,7 +80,7 @@ struct StreamState {
 
 impl Watches {
     /// Creates an empty set of watches.
-    pub fn new(upstream: Arc<Upstream>, namespace: Namespace) -> Arc<Watches> {
+    pub(crate) fn new(upstream: Arc<Upstream>, namespace: Namespace) -> Arc<Watches> {
         Arc::new(Watches {
             upstream,
             namespace,
@@ -93,13 +93,13 @@ impl Watches {
     }
 
     /// Returns the number of coalesced watchers, and that of coalesced events since the last call.
-    pub fn take_coalesced(&self) -> (usize, u64) {
+    pub(crate) fn take_coalesced(&self) -> (usize, u64) {
         let hub = &mut self.state.lock().hub;
         (hub.coalesced_watchers(), hub.take_coalesced_events())
     }
 
     /// Opens a stream. Returns its ID, and the notification for new responses.
-    pub fn open(&self, caller: Caller, memory: Option<Arc<ConnectionMemory>>) -> (u64, Arc<Notify>) {
+    pub(crate) fn open(&self, caller: Caller, memory: Option<Arc<ConnectionMemory>>) -> (u64, Arc<Notify>) {
         let wake = Arc::new(Notify::new());
         let stream = StreamState {
             wake: Arc::clone(&wake),
@@ -112,13 +112,13 @@ impl Watches {
     }
 
     /// Closes a stream with all its watchers.
-    pub fn close(self: &Arc<Self>, id: u64) {
+    pub(crate) fn close(self: &Arc<Self>, id: u64) {
         self.state.lock().streams.remove(&id);
         self.update(|hub| hub.close(id));
     }
 
     /// Returns the next response of a stream, and whether it can take another request.
-    pub fn pop(self: &Arc<Self>, id: u64) -> (Option<Result<WatchResponse, Status>>, bool) {
+    pub(crate) fn pop(self: &Arc<Self>, id: u64) -> (Option<Result<WatchResponse, Status>>, bool) {
         let mut state = self.state.lock();
         let response = state.hub.pop(id);
         if response.is_some()
@@ -131,12 +131,12 @@ impl Watches {
     }
 
     /// Requests progress responses for the watchers of a stream.
-    pub fn request_progress(self: &Arc<Self>, id: u64) {
+    pub(crate) fn request_progress(self: &Arc<Self>, id: u64) {
         self.update(|hub| hub.request_progress(id, self.upstream.newest_revision()));
     }
 
     /// Changes the state, and carries out the resulting actions.
-    pub fn update<T>(self: &Arc<Self>, change: impl FnOnce(&mut WatchHub) -> T) -> T {
+    pub(crate) fn update<T>(self: &Arc<Self>, change: impl FnOnce(&mut WatchHub) -> T) -> T {
         let mut state = self.state.lock();
         state.hub.set_newest_revision(self.upstream.newest_revision());
         let result = change(&mut state.hub);
@@ -355,7 +355,7 @@ impl Watches {
 
 /// Codec whose buffers start small. Those of tonic take 16 KiB for each stream, and most watches are idle.
 #[derive(Default)]
-pub struct SmallBuffers<E, D>(PhantomData<(E, D)>);
+pub(crate) struct SmallBuffers<E, D>(PhantomData<(E, D)>);
 
 impl<E, D> SmallBuffers<E, D> {
     fn settings() -> BufferSettings {
@@ -379,7 +379,7 @@ impl<E: Message + 'static, D: Message + Default + 'static> Codec for SmallBuffer
 }
 
 /// Returns the caller's authentication token; empty without one.
-pub fn token(metadata: &HeaderMap) -> bytes::Bytes {
+pub(crate) fn token(metadata: &HeaderMap) -> bytes::Bytes {
     let token = metadata.get("token").or_else(|| metadata.get("authorization"));
     token.map_or_else(bytes::Bytes::new, |token| {
         bytes::Bytes::copy_from_slice(token.as_bytes())

@@ -15,7 +15,7 @@ const UNREACHABLE_MAX: Duration = Duration::from_secs(30);
 
 /// The failed attempts of a watch since its last response.
 #[derive(Default)]
-pub struct Outage {
+pub(crate) struct Outage {
     began: Option<Instant>,
     /// The first and the last of a series of reports that there is no leader.
     leaderless: Option<(Instant, Instant)>,
@@ -23,7 +23,7 @@ pub struct Outage {
 
 impl Outage {
     /// Records a failed attempt. Returns the error for the clients if the watch must end.
-    pub fn failed(&mut self, is_leaderless: bool, now: Instant) -> Option<Status> {
+    pub(crate) fn failed(&mut self, is_leaderless: bool, now: Instant) -> Option<Status> {
         let began = *self.began.get_or_insert(now);
         self.leaderless.take_if(|(_, last)| now - *last > LEADERLESS_MAX);
         if is_leaderless {

@@ -36,7 +36,7 @@ struct ClientStream {
 
 impl Watches {
     /// Handles the stream of a client.
-    pub fn serve(self: Arc<Self>, request: Request<Body>) -> Response<Body> {
+    pub(crate) fn serve(self: Arc<Self>, request: Request<Body>) -> Response<Body> {
         let (mut head, body) = request.into_parts();
         let caller = Caller {
             token: token(&head.headers),
@@ -65,7 +65,7 @@ impl Watches {
     }
 
     /// Returns whether the cluster confirms a watch.
-    pub async fn check(self: &Arc<Self>) -> Result<(), Status> {
+    pub(crate) async fn check(self: &Arc<Self>) -> Result<(), Status> {
         let mut stream = ClientStream::new(Arc::clone(self), Caller::default(), None);
         stream.create(&WatchCreateRequest {
             key: "a".into(),

@@ -6,7 +6,7 @@ use model::{EventKind, KeyRange, encode_event, encode_key_value};
 use std::collections::VecDeque;
 
 /// The history of all keys, with one key per event.
-pub struct Cluster {
+pub(crate) struct Cluster {
     events: Vec<(i64, Bytes)>,
     /// Revision of the last write.
     pub revision: i64,
@@ -17,7 +17,7 @@ pub struct Cluster {
 }
 
 /// A watch at the cluster, with the responses that are on their way.
-pub struct Upstream {
+pub(crate) struct Upstream {
     range: KeyRange,
     next: i64,
     sent: VecDeque<WatchResponse>,
@@ -35,7 +35,7 @@ impl Cluster {
     }
 
     /// Writes keys in one revision.
-    pub fn write(&mut self, keys: &[&'static str]) {
+    pub(crate) fn write(&mut self, keys: &[&'static str]) {
         self.revision += 1;
         let events = keys
             .iter()
@@ -44,13 +44,13 @@ impl Cluster {
     }
 
     /// Returns the events of a range that a watcher must receive, from one revision to another.
-    pub fn events(&self, range: &KeyRange, from: i64, to: i64) -> Vec<(i64, Bytes)> {
+    pub(crate) fn events(&self, range: &KeyRange, from: i64, to: i64) -> Vec<(i64, Bytes)> {
         let matches = |(revision, key): &&(i64, Bytes)| (from..=to).contains(revision) && range.contains(key);
         self.events.iter().filter(matches).cloned().collect()
     }
 
     /// Opens a watch as etcd does: it is confirmed in any case, and then canceled if its start is compacted.
-    pub fn open(&self, request: &WatchCreateRequest) -> Upstream {
+    pub(crate) fn open(&self, request: &WatchCreateRequest) -> Upstream {
         let mut upstream = Upstream {
             range: KeyRange::new(request.key.clone(), request.range_end.clone()),
             next: match request.start_revision {
@@ -74,7 +74,7 @@ impl Cluster {
     }
 
     /// Sends the events of up to `revisions` revisions.
-    pub fn serve(&self, upstream: &mut Upstream, revisions: i64) {
+    pub(crate) fn serve(&self, upstream: &mut Upstream, revisions: i64) {
         if upstream.is_canceled() {
             return;
         }
@@ -101,7 +101,7 @@ impl Cluster {
     }
 
     /// Reports progress, if the watch has received everything. `watch_id` is -1 for a requested report.
-    pub fn report_progress(&self, upstream: &mut Upstream, watch_id: i64) {
+    pub(crate) fn report_progress(&self, upstream: &mut Upstream, watch_id: i64) {
         if upstream.next == self.revision + 1 && !upstream.is_canceled() {
             upstream.sent.push_back(WatchResponse {
                 watch_id,
@@ -113,7 +113,7 @@ impl Cluster {
 
 impl Upstream {
     /// Returns the next response that arrives.
-    pub fn receive(&mut self) -> Option<WatchResponse> {
+    pub(crate) fn receive(&mut self) -> Option<WatchResponse> {
         self.sent.pop_front()
     }
 

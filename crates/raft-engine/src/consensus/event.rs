@@ -119,7 +119,7 @@ pub struct Effects {
 
 impl Effects {
     /// Returns whether there is nothing to do.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.role.is_none()
             && self.messages.is_empty()
             && self.snapshots.is_empty()

@@ -31,29 +31,29 @@ pub(super) struct RaftNode {
 
 /// Entries and messages to write, send and apply. The log in memory already has the snapshot and the entries.
 pub(super) struct Ready {
-    pub number: u64,
-    pub snapshot: Option<AppliedPosition>,
-    pub entries: Vec<Entry>,
-    pub hard_state: Option<HardState>,
-    pub must_sync: bool,
-    pub messages: Vec<Message>,
+    pub(crate) number: u64,
+    pub(crate) snapshot: Option<AppliedPosition>,
+    pub(crate) entries: Vec<Entry>,
+    pub(crate) hard_state: Option<HardState>,
+    pub(crate) must_sync: bool,
+    pub(crate) messages: Vec<Message>,
     /// Entries that are committed, and durable here.
-    pub committed: Vec<eraftpb::Entry>,
+    pub(crate) committed: Vec<eraftpb::Entry>,
 }
 
 /// Queries.
 impl RaftNode {
-    pub fn id(&self) -> u64 {
+    pub(crate) fn id(&self) -> u64 {
         self.raw.raft.id
     }
 
     /// Returns the ticks since the start.
-    pub fn now(&self) -> u64 {
+    pub(crate) fn now(&self) -> u64 {
         self.now
     }
 
     /// Returns the configured election timeout.
-    pub fn election_ticks(&self) -> u64 {
+    pub(crate) fn election_ticks(&self) -> u64 {
         self.election_ticks
     }
 
@@ -62,20 +62,20 @@ impl RaftNode {
         self.window_bytes
     }
 
-    pub fn term(&self) -> u64 {
+    pub(crate) fn term(&self) -> u64 {
         self.raw.raft.term
     }
 
-    pub fn vote(&self) -> u64 {
+    pub(crate) fn vote(&self) -> u64 {
         self.raw.raft.vote
     }
 
     /// Returns the ID of the leader, or 0.
-    pub fn leader(&self) -> u64 {
+    pub(crate) fn leader(&self) -> u64 {
         self.raw.raft.leader_id
     }
 
-    pub fn role(&self) -> Role {
+    pub(crate) fn role(&self) -> Role {
         match self.raw.raft.state {
             StateRole::Follower => Role::Follower,
             StateRole::PreCandidate => Role::PreCandidate,
@@ -84,146 +84,146 @@ impl RaftNode {
         }
     }
 
-    pub fn is_leader(&self) -> bool {
+    pub(crate) fn is_leader(&self) -> bool {
         self.raw.raft.state == StateRole::Leader
     }
 
     /// Returns the target of the running leadership transfer.
-    pub fn transferee(&self) -> Option<u64> {
+    pub(crate) fn transferee(&self) -> Option<u64> {
         self.raw.raft.lead_transferee
     }
 
     /// Returns whether the leader will have been silent for the configured election timeout after the next tick.
-    pub fn is_leader_overdue(&self) -> bool {
+    pub(crate) fn is_leader_overdue(&self) -> bool {
         self.raw.raft.election_elapsed as u64 + 1 >= self.election_ticks
     }
 
     /// Returns whether the randomized election timeout ends with the next tick.
-    pub fn is_election_due(&self) -> bool {
+    pub(crate) fn is_election_due(&self) -> bool {
         self.raw.raft.election_elapsed + 1 >= self.raw.raft.randomized_election_timeout()
     }
 
-    pub fn log(&self) -> &InMemoryLog {
+    pub(crate) fn log(&self) -> &InMemoryLog {
         self.raw.store()
     }
 
     /// Returns the first index after the snapshot, even if raft has only just accepted the snapshot.
-    pub fn first_index(&self) -> u64 {
+    pub(crate) fn first_index(&self) -> u64 {
         self.raw.raft.raft_log.first_index()
     }
 
     /// Returns the applied index as far as raft may know it: never beyond [`persisted`](Self::persisted).
-    pub fn applied(&self) -> u64 {
+    pub(crate) fn applied(&self) -> u64 {
         self.raw.raft.raft_log.applied
     }
 
-    pub fn committed(&self) -> u64 {
+    pub(crate) fn committed(&self) -> u64 {
         self.raw.raft.raft_log.committed
     }
 
-    pub fn persisted(&self) -> u64 {
+    pub(crate) fn persisted(&self) -> u64 {
         self.raw.raft.raft_log.persisted
     }
 
-    pub fn last_index(&self) -> u64 {
+    pub(crate) fn last_index(&self) -> u64 {
         self.raw.raft.raft_log.last_index()
     }
 
     /// Returns the term and the index of the last entry. Such pairs compare as logs do in an election.
-    pub fn last_entry(&self) -> (u64, u64) {
+    pub(crate) fn last_entry(&self) -> (u64, u64) {
         (self.raw.raft.raft_log.last_term(), self.last_index())
     }
 
-    pub fn has_entry(&self, index: u64, term: u64) -> bool {
+    pub(crate) fn has_entry(&self, index: u64, term: u64) -> bool {
         self.raw.raft.raft_log.match_term(index, term)
     }
 
     /// Returns whether an entry of the current term is committed.
-    pub fn has_committed_in_term(&self) -> bool {
+    pub(crate) fn has_committed_in_term(&self) -> bool {
         self.raw.raft.commit_to_current_term()
     }
 
     /// Returns how many bytes a leader would append now, if that is enough for a proposal of `bytes`.
-    pub fn room_for(&self, bytes: usize) -> Option<usize> {
+    pub(crate) fn room_for(&self, bytes: usize) -> Option<usize> {
         let uncommitted = self.raw.raft.uncommitted_size();
         let room = (self.window_bytes as usize).saturating_sub(uncommitted);
         (uncommitted == 0 || bytes <= room).then_some(room)
     }
 
     /// Returns the index of a snapshot that raft has accepted, but not yet returned in a Ready.
-    pub fn accepted_snapshot(&self) -> Option<u64> {
+    pub(crate) fn accepted_snapshot(&self) -> Option<u64> {
         self.raw.snap().map(|snapshot| snapshot.get_metadata().index)
     }
 
-    pub fn configuration(&self) -> Configuration {
+    pub(crate) fn configuration(&self) -> Configuration {
         configuration::from_raft(&self.raw.raft.prs().conf().to_conf_state())
     }
 
     /// Returns whether this leader's log may have a configuration change that is not applied.
-    pub fn has_pending_change(&self) -> bool {
+    pub(crate) fn has_pending_change(&self) -> bool {
         self.raw.raft.has_pending_conf()
     }
 
     /// Returns whether this member may become leader.
-    pub fn is_promotable(&self) -> bool {
+    pub(crate) fn is_promotable(&self) -> bool {
         self.raw.raft.promotable()
     }
 
-    pub fn is_voter(&self, id: u64) -> bool {
+    pub(crate) fn is_voter(&self, id: u64) -> bool {
         self.raw.raft.prs().conf().voters().contains(id)
     }
 
-    pub fn has_learners(&self) -> bool {
+    pub(crate) fn has_learners(&self) -> bool {
         !self.raw.raft.prs().conf().learners().is_empty()
     }
 
-    pub fn has_single_voter(&self) -> bool {
+    pub(crate) fn has_single_voter(&self) -> bool {
         self.raw.raft.prs().is_singleton()
     }
 
     /// Returns the voters, those of both halves in a joint configuration.
-    pub fn voters(&self) -> Vec<u64> {
+    pub(crate) fn voters(&self) -> Vec<u64> {
         self.raw.raft.prs().conf().voters().ids().iter().collect()
     }
 
-    pub fn voters_except(&self, ids: [u64; 2]) -> Vec<u64> {
+    pub(crate) fn voters_except(&self, ids: [u64; 2]) -> Vec<u64> {
         let mut voters = self.voters();
         voters.retain(|id| !ids.contains(id));
         voters
     }
 
-    pub fn is_joint(&self) -> bool {
+    pub(crate) fn is_joint(&self) -> bool {
         self.configuration().is_joint()
     }
 
     /// Returns whether the members for which `holds` is true are a quorum, of both halves in a joint configuration.
-    pub fn is_quorum(&self, holds: impl Fn(u64) -> bool) -> bool {
+    pub(crate) fn is_quorum(&self, holds: impl Fn(u64) -> bool) -> bool {
         // The crate does not export the type of the result.
         let voters = self.raw.raft.prs().conf().voters();
         voters.vote_result(|id| Some(holds(id))) == voters.vote_result(|_| Some(true))
     }
 
     /// Returns whether another member is a quorum together with this one.
-    pub fn is_partner(&self, other: u64) -> bool {
+    pub(crate) fn is_partner(&self, other: u64) -> bool {
         self.is_quorum(|id| id == self.id() || id == other)
     }
 
     /// Returns whether `holds` is true for more than half of the [voters](Self::voters).
-    pub fn holds_for_majority(&self, holds: impl Fn(&u64) -> bool) -> bool {
+    pub(crate) fn holds_for_majority(&self, holds: impl Fn(&u64) -> bool) -> bool {
         let voters = self.raw.raft.prs().conf().voters().ids();
         2 * voters.iter().filter(holds).count() > voters.len()
     }
 
-    pub fn peer(&self, id: u64) -> Option<&Progress> {
+    pub(crate) fn peer(&self, id: u64) -> Option<&Progress> {
         self.raw.raft.prs().get(id)
     }
 
     /// Returns all members, this one too, in no particular order.
-    pub fn peers(&self) -> impl ExactSizeIterator<Item = (u64, &Progress)> {
+    pub(crate) fn peers(&self) -> impl ExactSizeIterator<Item = (u64, &Progress)> {
         self.raw.raft.prs().iter().map(|(id, peer)| (*id, peer))
     }
 
-    pub fn peer_statuses(&self) -> Vec<PeerStatus> {
+    pub(crate) fn peer_statuses(&self) -> Vec<PeerStatus> {
         let status = |(id, peer): (u64, &Progress)| PeerStatus {
             id,
             learner: !self.is_voter(id),
@@ -243,7 +243,7 @@ impl RaftNode {
 
 /// Start, time and elections.
 impl RaftNode {
-    pub fn new(options: &CoreOptions, state: RecoveredState) -> Result<Self, InvariantViolation> {
+    pub(crate) fn new(options: &CoreOptions, state: RecoveredState) -> Result<Self, InvariantViolation> {
         let config = Config {
             id: options.id,
             election_tick: options.election_ticks,
@@ -284,54 +284,54 @@ impl RaftNode {
         self.window_bytes = bytes.clamp(1, WINDOW_BYTES_MAX);
     }
 
-    pub fn advance_clock(&mut self) {
+    pub(crate) fn advance_clock(&mut self) {
         self.now += 1;
     }
 
     /// Advances raft's own timers, which send heartbeats and start elections.
-    pub fn tick(&mut self) {
+    pub(crate) fn tick(&mut self) {
         self.raw.tick();
     }
 
-    pub fn set_election_timeout(&mut self, ticks: usize) {
+    pub(crate) fn set_election_timeout(&mut self, ticks: usize) {
         self.raw.raft.set_randomized_election_timeout(ticks);
     }
 
-    pub fn restart_election_timer(&mut self) {
+    pub(crate) fn restart_election_timer(&mut self) {
         self.raw.raft.election_elapsed = 0;
     }
 
     /// Makes this member respond to candidates, which it ignores while it knows a leader.
-    pub fn forget_leader(&mut self) {
+    pub(crate) fn forget_leader(&mut self) {
         self.raw.raft.leader_id = INVALID_ID;
     }
 
     /// Starts an election. The member must be promotable, and its log durable.
-    pub fn campaign(&mut self) {
+    pub(crate) fn campaign(&mut self) {
         // Can only fail if it is not.
         let _ = self.raw.campaign();
     }
 
     /// Starts an election with a pre-vote. The member must be promotable, and PreVote enabled.
     #[seeded_bug(SeededBug::SuspicionWithoutPreVote, return self.raw.raft.campaign(raft::CAMPAIGN_ELECTION))]
-    pub fn request_pre_votes(&mut self) {
+    pub(crate) fn request_pre_votes(&mut self) {
         self.campaign();
     }
 
     /// Becomes a follower without a leader, in the same term.
-    pub fn step_down(&mut self) {
+    pub(crate) fn step_down(&mut self) {
         self.raw.raft.become_follower(self.term(), INVALID_ID);
     }
 
     /// Like [`step_down`](Self::step_down), but the election timer keeps running.
-    pub fn withdraw_candidacy(&mut self) {
+    pub(crate) fn withdraw_candidacy(&mut self) {
         let elapsed = self.raw.raft.election_elapsed;
         self.step_down();
         self.raw.raft.election_elapsed = elapsed;
     }
 
     /// Shows the voters the end of this log in requests for pre-votes, without becoming a candidate.
-    pub fn send_last_entry(&mut self) {
+    pub(crate) fn send_last_entry(&mut self) {
         let (from, term, (log_term, index)) = (self.id(), self.term() + 1, self.last_entry());
         for to in self.voters_except([from, 0]) {
             self.outbox().push(Message {
@@ -346,15 +346,15 @@ impl RaftNode {
         }
     }
 
-    pub fn transfer_leader(&mut self, to: u64) {
+    pub(crate) fn transfer_leader(&mut self, to: u64) {
         self.raw.transfer_leader(to);
     }
 
-    pub fn abort_transfer(&mut self) {
+    pub(crate) fn abort_transfer(&mut self) {
         self.raw.raft.abort_leader_transfer();
     }
 
-    pub fn send_timeout_now(&mut self, to: u64) {
+    pub(crate) fn send_timeout_now(&mut self, to: u64) {
         self.raw.raft.send_timeout_now(to);
     }
 }
@@ -362,7 +362,7 @@ impl RaftNode {
 /// Messages, entries and Readies.
 impl RaftNode {
     /// Processes a valid message from a peer.
-    pub fn step(&mut self, message: Message) {
+    pub(crate) fn step(&mut self, message: Message) {
         let requests_vote = message.get_msg_type() == MessageType::MsgRequestVote && !self.is_leader();
         let (term, elapsed) = (self.term(), self.raw.raft.election_elapsed);
         // On an error (unknown peer, dropped proposal) the message had no effect.
@@ -378,7 +378,7 @@ impl RaftNode {
     }
 
     /// Processes the heartbeat response of a follower that is being probed, and sends no probe in return.
-    pub fn step_without_probe(&mut self, response: Message) {
+    pub(crate) fn step_without_probe(&mut self, response: Message) {
         // Raft sends nothing to a follower that seems to have the whole log. The response cannot commit anything.
         let (from, last_index) = (response.from, self.last_index());
         let peer = self.raw.raft.mut_prs().get_mut(from);
@@ -391,11 +391,11 @@ impl RaftNode {
     }
 
     /// Returns the messages that the next Ready will have.
-    pub fn outbox(&mut self) -> &mut Vec<Message> {
+    pub(crate) fn outbox(&mut self) -> &mut Vec<Message> {
         &mut self.raw.raft.msgs
     }
 
-    pub fn send_append(&mut self, to: u64) {
+    pub(crate) fn send_append(&mut self, to: u64) {
         self.raw.raft.send_append(to);
     }
 
@@ -404,7 +404,7 @@ impl RaftNode {
         peer.maybe_update(index);
         self.raw.raft.maybe_commit();
     })]
-    pub fn stream_after(&mut self, to: u64, index: u64) {
+    pub(crate) fn stream_after(&mut self, to: u64, index: u64) {
         let Some(peer) = self.raw.raft.mut_prs().get_mut(to) else {
             return;
         };
@@ -419,25 +419,25 @@ impl RaftNode {
     }
 
     /// Makes the entries after `index` the next probe of a follower.
-    pub fn probe_after(&mut self, to: u64, index: u64) {
+    pub(crate) fn probe_after(&mut self, to: u64, index: u64) {
         if let Some(peer) = self.raw.raft.mut_prs().get_mut(to) {
             peer.become_probe();
             peer.optimistic_update(index);
         }
     }
 
-    pub fn report_unreachable(&mut self, id: u64) {
+    pub(crate) fn report_unreachable(&mut self, id: u64) {
         self.raw.report_unreachable(id);
     }
 
-    pub fn report_snapshot(&mut self, to: u64, has_arrived: bool) {
+    pub(crate) fn report_snapshot(&mut self, to: u64, has_arrived: bool) {
         match has_arrived {
             true => self.raw.report_snapshot(to, SnapshotStatus::Finish),
             false => self.raw.report_snapshot(to, SnapshotStatus::Failure),
         }
     }
 
-    pub fn send_heartbeats(&mut self, to: &[u64]) {
+    pub(crate) fn send_heartbeats(&mut self, to: &[u64]) {
         let (from, term, committed) = (self.id(), self.term(), self.committed());
         let voters = self.peers().filter(|(id, _)| to.contains(id));
         let heartbeat = |(to, peer): (u64, &Progress)| Message {
@@ -453,13 +453,13 @@ impl RaftNode {
     }
 
     /// Commits the log up to `index` if that entry is from the current term. It must be durable on a quorum.
-    pub fn commit_in_term(&mut self, index: u64) {
+    pub(crate) fn commit_in_term(&mut self, index: u64) {
         let term = self.term();
         self.raw.raft.raft_log.maybe_commit(index, term);
     }
 
     /// Appends entries as leader, or else forwards them to the leader.
-    pub fn propose(&mut self, entries: Vec<eraftpb::Entry>) -> raft::Result<()> {
+    pub(crate) fn propose(&mut self, entries: Vec<eraftpb::Entry>) -> raft::Result<()> {
         self.raw.raft.step(Message {
             msg_type: MessageType::MsgPropose,
             from: self.id(),
@@ -506,7 +506,7 @@ impl RaftNode {
     }
 
     /// Appends an entry as leader, without raft's checks of proposals.
-    pub fn append(&mut self, entry: eraftpb::Entry) {
+    pub(crate) fn append(&mut self, entry: eraftpb::Entry) {
         if entry.get_entry_type() != eraftpb::EntryType::EntryNormal {
             self.raw.raft.pending_conf_index = self.last_index() + 1;
         }
@@ -515,16 +515,16 @@ impl RaftNode {
         }
     }
 
-    pub fn apply_change(&mut self, change: &ConfChangeV2) -> raft::Result<ConfState> {
+    pub(crate) fn apply_change(&mut self, change: &ConfChangeV2) -> raft::Result<ConfState> {
         self.raw.apply_conf_change(change)
     }
 
-    pub fn log_mut(&mut self) -> &mut InMemoryLog {
+    pub(crate) fn log_mut(&mut self) -> &mut InMemoryLog {
         self.raw.mut_store()
     }
 
     /// Takes the messages without a Ready, if raft has nothing else.
-    pub fn bypass_ready(&mut self) -> Vec<Message> {
+    pub(crate) fn bypass_ready(&mut self) -> Vec<Message> {
         let mut messages = std::mem::take(self.outbox());
         if self.raw.has_ready() {
             std::mem::swap(self.outbox(), &mut messages);
@@ -533,7 +533,7 @@ impl RaftNode {
     }
 
     /// Takes the next Ready. Raft continues at once, and learns later that it [is durable](Self::on_persisted).
-    pub fn take_ready(&mut self) -> Option<Ready> {
+    pub(crate) fn take_ready(&mut self) -> Option<Ready> {
         let mut ready = self.raw.has_ready().then(|| self.raw.ready())?;
         let metadata = ready.snapshot().get_metadata();
         let taken = Ready {
@@ -565,16 +565,16 @@ impl RaftNode {
     }
 
     /// Reports that the Readies up to `number` are durable.
-    pub fn on_persisted(&mut self, number: u64) {
+    pub(crate) fn on_persisted(&mut self, number: u64) {
         self.raw.on_persist_ready(number);
     }
 
-    pub fn on_applied(&mut self, index: u64) {
+    pub(crate) fn on_applied(&mut self, index: u64) {
         self.raw.advance_apply_to(index);
     }
 
     #[cfg(test)]
-    pub fn raw(&mut self) -> &mut raft::Raft<InMemoryLog> {
+    pub(crate) fn raw(&mut self) -> &mut raft::Raft<InMemoryLog> {
         &mut self.raw.raft
     }
 }

@@ -77,11 +77,6 @@ impl PeerMessage {
         self.0.get_entries().iter().map(|entry| entry.data.len()).sum()
     }
 
-    /// Returns the sender's ID.
-    pub fn from(&self) -> u64 {
-        self.0.from
-    }
-
     /// Returns the receiver's ID.
     pub fn to(&self) -> u64 {
         self.0.to

@@ -43,7 +43,7 @@
 //! oldest pending proposal. etcd rejects this type, so a follower only sends it to a leader that has
 //! set bit 0.
 
-pub mod change;
-pub mod configuration;
-pub mod message;
+pub(crate) mod change;
+pub(crate) mod configuration;
+pub(crate) mod message;
 pub mod wire;

@@ -71,7 +71,7 @@ struct Deferred {
 }
 
 impl Applier {
-    pub fn new(
+    pub(crate) fn new(
         shared: Arc<Shared>,
         machine: Box<dyn StateMachine>,
         pending_checkpoint: Arc<PendingCheckpoint>,
@@ -100,17 +100,17 @@ impl Applier {
     }
 
     /// Sets the maximum number of entries that the state machine gets at once.
-    pub fn set_group_entries_max(&mut self, max: usize) {
+    pub(crate) fn set_group_entries_max(&mut self, max: usize) {
         self.group_entries_max = max;
     }
 
     /// Leaves everything that was applied in the store. Call after the log writer's last job.
-    pub fn finish(mut self) -> Result<(), Fault> {
+    pub(crate) fn finish(mut self) -> Result<(), Fault> {
         self.release_writes(self.applied)
     }
 
     /// Runs all jobs, in order. The caller has started `apply_time`; this function stops it.
-    pub fn turn(&mut self, jobs: Vec<ApplyJob>) -> Result<(), Fault> {
+    pub(crate) fn turn(&mut self, jobs: Vec<ApplyJob>) -> Result<(), Fault> {
         let mut entries = Vec::new();
         for job in jobs {
             match job {

@@ -21,9 +21,9 @@ const EVENTS_MAX: usize = 4096;
 
 /// Limits for queued requests.
 pub(crate) struct QueueLimits {
-    pub proposals: usize,
-    pub proposal_bytes: usize,
-    pub reads: usize,
+    pub(crate) proposals: usize,
+    pub(crate) proposal_bytes: usize,
+    pub(crate) reads: usize,
 }
 
 pub(crate) struct EventQueue {
@@ -35,24 +35,24 @@ pub(crate) struct EventQueue {
 /// Events that were queued since the last turn.
 #[derive(Default)]
 pub(crate) struct EventBatch {
-    pub proposals: Vec<Bytes>,
-    pub messages: Vec<(PeerMessage, Option<PathBuf>)>,
+    pub(crate) proposals: Vec<Bytes>,
+    pub(crate) messages: Vec<(PeerMessage, Option<PathBuf>)>,
     message_bytes: usize,
-    pub reads: Vec<ReadWaiter>,
-    pub transfers: Vec<(u64, TransferWaiter)>,
-    pub persisted: u64,
-    pub applied: u64,
-    pub changes: Vec<AppliedChange>,
-    pub durable: u64,
-    pub events: Vec<Event>,
+    pub(crate) reads: Vec<ReadWaiter>,
+    pub(crate) transfers: Vec<(u64, TransferWaiter)>,
+    pub(crate) persisted: u64,
+    pub(crate) applied: u64,
+    pub(crate) changes: Vec<AppliedChange>,
+    pub(crate) durable: u64,
+    pub(crate) events: Vec<Event>,
     /// Entries of the backlog, and the index from which they were read. There is one read at a time.
-    pub backlog: Option<(u64, wal::Result<Vec<wal::Entry>>)>,
+    pub(crate) backlog: Option<(u64, wal::Result<Vec<wal::Entry>>)>,
     /// Terms of the entries before the backlog, and the index up to which they were read.
-    pub terms: Option<(u64, Option<Backlog>)>,
+    pub(crate) terms: Option<(u64, Option<Backlog>)>,
     /// Members whose process seems to be gone.
-    pub down: Vec<u64>,
+    pub(crate) down: Vec<u64>,
     /// Fail the requests that wait for a leader.
-    pub withdraws_waiting: bool,
+    pub(crate) withdraws_waiting: bool,
     /// Proposals between their arrival here and their release by the core.
     pending_proposals: ProposalStats,
     /// Reads between their arrival here and their completion.
@@ -63,7 +63,7 @@ pub(crate) struct EventBatch {
 }
 
 impl EventQueue {
-    pub fn new(limits: QueueLimits) -> Self {
+    pub(crate) fn new(limits: QueueLimits) -> Self {
         Self {
             pending: Mutex::default(),
             wake: Condvar::new(),
@@ -71,7 +71,7 @@ impl EventQueue {
         }
     }
 
-    pub fn propose(&self, proposals: Vec<Bytes>) -> Result<(), ProposeError> {
+    pub(crate) fn propose(&self, proposals: Vec<Bytes>) -> Result<(), ProposeError> {
         let bytes: usize = proposals.iter().map(Bytes::len).sum();
         let mut batch = self.pending.lock();
         if batch.closed {
@@ -94,7 +94,7 @@ impl EventQueue {
     }
 
     /// Releases proposals that the core has processed or dropped. Returns how many are still pending.
-    pub fn release_proposals(&self, released: ProposalStats) -> usize {
+    pub(crate) fn release_proposals(&self, released: ProposalStats) -> usize {
         let mut batch = self.pending.lock();
         batch.pending_proposals.proposals = batch
             .pending_proposals
@@ -105,7 +105,7 @@ impl EventQueue {
     }
 
     /// Adds messages. One that announces a snapshot comes with the directory of its files.
-    pub fn messages(&self, messages: Vec<(PeerMessage, Option<PathBuf>)>) -> Result<(), StepError> {
+    pub(crate) fn messages(&self, messages: Vec<(PeerMessage, Option<PathBuf>)>) -> Result<(), StepError> {
         let size = |(message, _): &(PeerMessage, _)| message.payload_bytes();
         let bytes: usize = messages.iter().map(size).sum();
         let mut batch = self.pending.lock();
@@ -123,7 +123,7 @@ impl EventQueue {
     }
 
     /// Adds a read, or fails it if the queue is full or closed.
-    pub fn read(&self, waiter: ReadWaiter) {
+    pub(crate) fn read(&self, waiter: ReadWaiter) {
         let mut batch = self.pending.lock();
         if batch.closed {
             drop(batch);
@@ -138,14 +138,14 @@ impl EventQueue {
     }
 
     /// Releases reads that were completed.
-    pub fn release_reads(&self, count: usize) {
+    pub(crate) fn release_reads(&self, count: usize) {
         let mut batch = self.pending.lock();
         batch.pending_reads = batch.pending_reads.saturating_sub(count);
     }
 
     /// Adds a transfer, or fails it if the queue is full or closed. Callbacks run without the lock: they may call the
     /// engine.
-    pub fn transfer(&self, to: u64, waiter: TransferWaiter) {
+    pub(crate) fn transfer(&self, to: u64, waiter: TransferWaiter) {
         let mut batch = self.pending.lock();
         if batch.closed {
             drop(batch);
@@ -159,7 +159,7 @@ impl EventQueue {
     }
 
     /// Adds a report or command.
-    pub fn event(&self, event: Event) -> Result<(), ProposeError> {
+    pub(crate) fn event(&self, event: Event) -> Result<(), ProposeError> {
         let mut batch = self.pending.lock();
         if batch.closed {
             return Err(ProposeError::Stopped);
@@ -172,28 +172,28 @@ impl EventQueue {
     }
 
     /// Adds the outcome of a checkpoint. Exempt from the limit, because there is at most one at a time.
-    pub fn checkpoint(&self, event: Event) {
+    pub(crate) fn checkpoint(&self, event: Event) {
         self.update(|batch| batch.events.push(event));
     }
 
-    pub fn persisted(&self, number: u64) {
+    pub(crate) fn persisted(&self, number: u64) {
         self.update(|batch| batch.persisted = batch.persisted.max(number));
     }
 
     /// Records that entries were applied. This triggers a turn only if the loop waits for it or if a configuration
     /// change was applied. Otherwise the next turn picks it up.
-    pub fn applied(&self, index: u64, change: Option<AppliedChange>) {
+    pub(crate) fn applied(&self, index: u64, change: Option<AppliedChange>) {
         self.update(|batch| {
             batch.applied = index;
             batch.changes.extend(change);
         });
     }
 
-    pub fn durable(&self, index: u64) {
+    pub(crate) fn durable(&self, index: u64) {
         self.update(|batch| batch.durable = batch.durable.max(index));
     }
 
-    pub fn down(&self, id: u64) {
+    pub(crate) fn down(&self, id: u64) {
         self.update(|batch| {
             if batch.down.len() < EVENTS_MAX {
                 batch.down.push(id);
@@ -201,7 +201,7 @@ impl EventQueue {
         });
     }
 
-    pub fn backlog_read(&self, from: u64, entries: wal::Result<Vec<wal::Entry>>) {
+    pub(crate) fn backlog_read(&self, from: u64, entries: wal::Result<Vec<wal::Entry>>) {
         self.update(|batch| batch.backlog = Some((from, entries)));
     }
 
@@ -210,12 +210,12 @@ impl EventQueue {
     }
 
     /// Asks the raft loop to fail the requests that wait for a leader.
-    pub fn withdraw_waiting(&self) {
+    pub(crate) fn withdraw_waiting(&self) {
         self.update(|batch| batch.withdraws_waiting = true);
     }
 
     /// Closes the queue. Pending events are dropped, which fails the requests among them with `Stopped`.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         let dropped = {
             let mut batch = self.pending.lock();
             mem::replace(
@@ -235,7 +235,7 @@ impl EventQueue {
     }
 
     /// Blocks until the given time. Returns `false` once the queue is closed.
-    pub fn wait_until(&self, until: Instant) -> bool {
+    pub(crate) fn wait_until(&self, until: Instant) -> bool {
         let mut batch = self.pending.lock();
         while !batch.closed {
             if self.wake.wait_until(&mut batch, until).timed_out() {
@@ -246,23 +246,23 @@ impl EventQueue {
     }
 
     /// Sets whether the raft loop needs a turn as soon as more entries are applied.
-    pub fn set_waits_for_applied(&self, wanted: bool) {
+    pub(crate) fn set_waits_for_applied(&self, wanted: bool) {
         self.pending.lock().waits_for_applied = wanted;
     }
 
     /// Returns whether an event is queued that must not wait for the next tick.
-    pub fn needs_turn(&self) -> bool {
+    pub(crate) fn needs_turn(&self) -> bool {
         let batch = self.pending.lock();
         !batch.closed && batch.is_urgent()
     }
 
     /// Takes the queued events; `None` once the queue is closed.
-    pub fn try_take(&self) -> Option<EventBatch> {
+    pub(crate) fn try_take(&self) -> Option<EventBatch> {
         self.pending.lock().take()
     }
 
     /// Returns whether a turn is needed before the next tick.
-    pub fn has_events(&self) -> bool {
+    pub(crate) fn has_events(&self) -> bool {
         let batch = self.pending.lock();
         batch.closed || !batch.is_empty()
     }

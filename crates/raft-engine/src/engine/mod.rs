@@ -1,19 +1,19 @@
 //! The threads around the consensus core. A start checks the log against the state machine, then starts the threads.
 
 mod applier;
-pub mod directory;
+pub(crate) mod directory;
 mod event_queue;
 mod log_reader;
-pub mod log_writer;
+pub(crate) mod log_writer;
 mod raft_loop;
-pub mod shared;
+pub(crate) mod shared;
 #[cfg(all(test, feature = "shuttle"))]
 mod shuttle_tests;
-pub mod single_threaded;
+pub(crate) mod single_threaded;
 mod stopwatch;
 pub(crate) mod sync;
-pub mod waiter;
-pub mod workers;
+pub(crate) mod waiter;
+pub(crate) mod workers;
 
 use std::sync::Arc;
 
@@ -92,10 +92,10 @@ impl Engine {
 
 /// The parts of an engine that run in threads.
 pub(crate) struct Parts {
-    pub shared: Arc<Shared>,
-    pub raft: RaftLoop,
-    pub wal: Wal,
-    pub applier: Applier,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) raft: RaftLoop,
+    pub(crate) wal: Wal,
+    pub(crate) applier: Applier,
 }
 
 /// Builds an engine without starting its threads.

@@ -81,7 +81,7 @@ fn tick_loop(shared: &Arc<Shared>, mut raft: RaftLoop) -> Result<(), Fault> {
 }
 
 impl RaftLoop {
-    pub fn new(
+    pub(crate) fn new(
         shared: Arc<Shared>,
         core: RaftCore,
         log: wal::Reader,
@@ -113,12 +113,12 @@ impl RaftLoop {
     }
 
     /// Returns when the next turn is due, even without events.
-    pub fn next_tick(&self) -> Instant {
+    pub(crate) fn next_tick(&self) -> Instant {
         self.next_tick
     }
 
     /// Processes queued events and a due tick, then executes the resulting effects.
-    pub fn turn(&mut self, batch: EventBatch) -> Result<(), Fault> {
+    pub(crate) fn turn(&mut self, batch: EventBatch) -> Result<(), Fault> {
         let time = self.shared.now();
         support::failpoint::point!("raftBeforeTurn");
         let saves_round_trips = self.shared.saves_round_trips.load(Ordering::Relaxed);
@@ -143,18 +143,18 @@ impl RaftLoop {
     }
 
     /// Checks the invariants of the consensus core. For simulations, because it walks the whole log.
-    pub fn check_invariants(&self) -> Result<(), Fault> {
+    pub(crate) fn check_invariants(&self) -> Result<(), Fault> {
         self.core
             .check_invariants()
             .map_err(|InvariantViolation(reason)| Fault::Internal(reason))
     }
 
-    pub fn core(&self) -> &RaftCore {
+    pub(crate) fn core(&self) -> &RaftCore {
         &self.core
     }
 
     /// Closes the queues of the log writer and the applier. Both finish the jobs that are already queued.
-    pub fn finish(&mut self) {
+    pub(crate) fn finish(&mut self) {
         self.flush_deferred_write();
         self.shared.write_jobs.close();
         self.shared.apply_jobs.close();
@@ -412,7 +412,7 @@ impl RaftLoop {
         }
     }
 
-    pub fn execute_all(&mut self) -> Result<(), Fault> {
+    pub(crate) fn execute_all(&mut self) -> Result<(), Fault> {
         while let Some(effects) = self
             .core
             .poll_without_abandoned(&*self.shared.options.is_abandoned)

@@ -18,48 +18,48 @@ use crate::consensus::BacklogRead;
 use crate::{Fault, Health, LeaderChange, Options, Status};
 
 pub(crate) struct Shared {
-    pub options: Options,
-    pub events: EventQueue,
-    pub write_jobs: Queue<WriteJob>,
-    pub apply_jobs: Queue<ApplyJob>,
+    pub(crate) options: Options,
+    pub(crate) events: EventQueue,
+    pub(crate) write_jobs: Queue<WriteJob>,
+    pub(crate) apply_jobs: Queue<ApplyJob>,
     /// Entries to read from the log on disk.
-    pub read_jobs: Queue<BacklogRead>,
+    pub(crate) read_jobs: Queue<BacklogRead>,
     /// Empty without threads.
-    pub workers: OnceLock<Workers>,
+    pub(crate) workers: OnceLock<Workers>,
     /// Index up to which the state may become durable.
-    pub log_durable: AtomicU64,
-    pub term: AtomicU64,
-    pub leader: AtomicU64,
-    pub committed: AtomicU64,
-    pub granted: AtomicU64,
-    pub applied: AtomicU64,
+    pub(crate) log_durable: AtomicU64,
+    pub(crate) term: AtomicU64,
+    pub(crate) leader: AtomicU64,
+    pub(crate) committed: AtomicU64,
+    pub(crate) granted: AtomicU64,
+    pub(crate) applied: AtomicU64,
     /// Ticks for which the oldest committed entry has waited for the state machine, as of the last tick.
-    pub apply_delay: AtomicU64,
-    pub log_time: Stopwatch,
-    pub apply_time: Stopwatch,
+    pub(crate) apply_delay: AtomicU64,
+    pub(crate) log_time: Stopwatch,
+    pub(crate) apply_time: Stopwatch,
     /// As of the last tick.
-    pub health: Mutex<Health>,
-    pub priority: AtomicU16,
-    pub may_hand_over: AtomicBool,
-    pub defers_elections: AtomicBool,
-    pub saves_round_trips: AtomicBool,
+    pub(crate) health: Mutex<Health>,
+    pub(crate) priority: AtomicU16,
+    pub(crate) may_hand_over: AtomicBool,
+    pub(crate) defers_elections: AtomicBool,
+    pub(crate) saves_round_trips: AtomicBool,
     /// Index up to which followers get no entries.
-    pub released: AtomicU64,
+    pub(crate) released: AtomicU64,
     /// The callers that want messages from peers to be dropped.
-    pub holds: AtomicU64,
+    pub(crate) holds: AtomicU64,
     /// The encoded configuration change with which lost entries are given up.
-    pub record_of_loss: Mutex<Option<bytes::Bytes>>,
-    pub last_term: AtomicU64,
-    pub status: Mutex<Status>,
+    pub(crate) record_of_loss: Mutex<Option<bytes::Bytes>>,
+    pub(crate) last_term: AtomicU64,
+    pub(crate) status: Mutex<Status>,
     /// The raft loop. The thread that holds the lock runs it. `None` before the start, after the end, and without
     /// threads.
-    pub raft_loop: Mutex<Option<RaftLoop>>,
+    pub(crate) raft_loop: Mutex<Option<RaftLoop>>,
     failed: AtomicBool,
-    pub threads: Mutex<Vec<JoinHandle<()>>>,
+    pub(crate) threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
 impl Shared {
-    pub fn new(options: Options, status: Status) -> Self {
+    pub(crate) fn new(options: Options, status: Status) -> Self {
         let limits = QueueLimits {
             proposals: options.tuning.proposals_waiting_max,
             proposal_bytes: options.tuning.proposals_waiting_bytes_max,
@@ -98,7 +98,7 @@ impl Shared {
     }
 
     /// Starts one of the engine's threads.
-    pub fn spawn(
+    pub(crate) fn spawn(
         self: &Arc<Self>,
         name: &str,
         body: impl FnOnce(&Arc<Self>) -> Result<(), Fault> + Send + 'static,
@@ -112,7 +112,7 @@ impl Shared {
     }
 
     /// Runs a part of the engine. A fault or panic in it stops the whole engine.
-    pub fn run_guarded(&self, body: impl FnOnce() -> Result<(), Fault>) {
+    pub(crate) fn run_guarded(&self, body: impl FnOnce() -> Result<(), Fault>) {
         match catch_unwind(AssertUnwindSafe(body)) {
             Ok(Ok(())) => {}
             Ok(Err(fault)) => self.fail(fault),
@@ -123,7 +123,7 @@ impl Shared {
     /// Call after pushing to the event queue. Runs the raft loop on the calling thread, unless another thread is
     /// running it; that thread then picks up the new events before it returns. A turn takes microseconds and never
     /// blocks, so this is cheaper than waking a dedicated thread.
-    pub fn run_if_idle(&self) {
+    pub(crate) fn run_if_idle(&self) {
         let mut is_first = true;
         run_until_drained(&self.events, &self.raft_loop, |raft, batch| {
             // Other threads can keep this one here for any number of turns.
@@ -135,13 +135,13 @@ impl Shared {
     }
 
     /// Returns the time of the engine's clock.
-    pub fn now(&self) -> Instant {
+    pub(crate) fn now(&self) -> Instant {
         (self.options.clock)()
     }
 
     /// Stops the engine at once. After this it sends, writes, applies and acknowledges nothing, except for operations
     /// that are already running.
-    pub fn fail(&self, fault: Fault) {
+    pub(crate) fn fail(&self, fault: Fault) {
         if self.failed.swap(true, Ordering::SeqCst) {
             return;
         }
@@ -153,12 +153,12 @@ impl Shared {
         (self.options.on_fault)(fault);
     }
 
-    pub fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         self.failed.load(Ordering::SeqCst)
     }
 
     /// Publishes a change of role, term or leader.
-    pub fn announce(&self, change: LeaderChange) {
+    pub(crate) fn announce(&self, change: LeaderChange) {
         self.term.store(change.term, Ordering::Release);
         self.leader.store(change.leader, Ordering::Release);
         self.options.observer.leader_changed(&change);

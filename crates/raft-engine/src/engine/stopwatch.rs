@@ -19,12 +19,12 @@ struct State {
 }
 
 impl Stopwatch {
-    pub fn start(&self, now: Instant) {
+    pub(crate) fn start(&self, now: Instant) {
         self.0.lock().since = Some(now);
     }
 
     /// Counts the running operation, and starts the next one.
-    pub fn lap(&self, now: Instant) {
+    pub(crate) fn lap(&self, now: Instant) {
         let mut state = self.0.lock();
         if let Some(since) = state.since.replace(now) {
             state.total += now.saturating_duration_since(since);
@@ -33,17 +33,17 @@ impl Stopwatch {
     }
 
     /// Ends the running operation without counting it.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.0.lock().since = None;
     }
 
-    pub fn running_for(&self, now: Instant) -> Duration {
+    pub(crate) fn running_for(&self, now: Instant) -> Duration {
         let since = self.0.lock().since;
         since.map_or(Duration::ZERO, |since| now.saturating_duration_since(since))
     }
 
     /// Returns what has happened since the last call.
-    pub fn read(&self, now: Instant) -> Activity {
+    pub(crate) fn read(&self, now: Instant) -> Activity {
         let running_ms = self.running_for(now).as_millis() as u64;
         let mut state = self.0.lock();
         let mean = std::mem::take(&mut state.total).checked_div(std::mem::take(&mut state.count));

@@ -12,13 +12,13 @@ pub type TransferCallback = Box<dyn FnOnce(Result<(), TransferError>) + Send>;
 pub(crate) struct ReadWaiter {
     callback: Option<ReadCallback>,
     /// Whether the index must be applied first.
-    pub needs_state: bool,
+    pub(crate) needs_state: bool,
     /// Whether the index must be committed first.
-    pub needs_commit: bool,
+    pub(crate) needs_commit: bool,
 }
 
 impl ReadWaiter {
-    pub fn new(callback: ReadCallback) -> Self {
+    pub(crate) fn new(callback: ReadCallback) -> Self {
         Self {
             callback: Some(callback),
             needs_state: true,
@@ -26,7 +26,7 @@ impl ReadWaiter {
         }
     }
 
-    pub fn without_commit(callback: ReadCallback) -> Self {
+    pub(crate) fn without_commit(callback: ReadCallback) -> Self {
         Self {
             callback: Some(callback),
             needs_state: false,
@@ -34,7 +34,7 @@ impl ReadWaiter {
         }
     }
 
-    pub fn complete(mut self, result: Result<u64, ReadError>) {
+    pub(crate) fn complete(mut self, result: Result<u64, ReadError>) {
         if let Some(callback) = self.callback.take() {
             callback(result);
         }
@@ -53,11 +53,11 @@ impl Drop for ReadWaiter {
 pub(crate) struct TransferWaiter(Option<TransferCallback>);
 
 impl TransferWaiter {
-    pub fn new(callback: TransferCallback) -> Self {
+    pub(crate) fn new(callback: TransferCallback) -> Self {
         Self(Some(callback))
     }
 
-    pub fn complete(mut self, result: Result<(), TransferError>) {
+    pub(crate) fn complete(mut self, result: Result<(), TransferError>) {
         if let Some(callback) = self.0.take() {
             callback(result);
         }

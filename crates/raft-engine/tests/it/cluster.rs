@@ -15,14 +15,14 @@ use wal::Entry;
 
 /// Durable contents of a log.
 #[derive(Clone, Default)]
-pub struct Disk {
+pub(crate) struct Disk {
     pub start: AppliedPosition,
     pub entries: Vec<Entry>,
     pub hard_state: HardState,
 }
 
 impl Disk {
-    pub fn write(&mut self, write: &Write) {
+    pub(crate) fn write(&mut self, write: &Write) {
         if let Some(install) = &write.snapshot {
             self.start = install.applied.clone();
             self.entries.clear();
@@ -38,7 +38,7 @@ impl Disk {
 
 /// A state machine that records all entries.
 #[derive(Clone, Default)]
-pub struct Machine {
+pub(crate) struct Machine {
     pub applied: AppliedPosition,
     pub history: Vec<(u64, u64, Bytes)>,
 }
@@ -48,7 +48,7 @@ enum Work {
     Install(SnapshotInstall),
 }
 
-pub struct Envelope {
+pub(crate) struct Envelope {
     pub from: u64,
     pub to: u64,
     pub bytes: Bytes,
@@ -56,7 +56,7 @@ pub struct Envelope {
 }
 
 #[derive(Default)]
-pub struct Node {
+pub(crate) struct Node {
     pub core: Option<RaftCore>,
     pub disk: Disk,
     /// Writes that are not durable yet.
@@ -74,7 +74,7 @@ pub struct Node {
 
 /// An event that tests check or print.
 #[derive(Debug)]
-pub enum TraceEvent {
+pub(crate) enum TraceEvent {
     Role(u64, raft_engine::LeaderChange),
     Read(u64, u64, Result<u64, ReadError>),
     Transfer(u64, Result<(), TransferError>),
@@ -87,7 +87,7 @@ pub enum TraceEvent {
     Failed(u64, usize),
 }
 
-pub struct Cluster {
+pub(crate) struct Cluster {
     pub nodes: BTreeMap<u64, Node>,
     pub in_transit: VecDeque<Envelope>,
     pub trace: Vec<TraceEvent>,
@@ -99,7 +99,7 @@ pub struct Cluster {
     numbers: u64,
 }
 
-pub fn options() -> CoreOptions {
+pub(crate) fn options() -> CoreOptions {
     CoreOptions {
         id: 0,
         election_ticks: 10,
@@ -115,7 +115,7 @@ pub fn options() -> CoreOptions {
 
 impl Cluster {
     /// Creates `members` members that start with the same first entries, and `others` empty ones.
-    pub fn new(members: u64, others: u64, options: CoreOptions) -> Self {
+    pub(crate) fn new(members: u64, others: u64, options: CoreOptions) -> Self {
         let ids: Vec<(u64, Bytes)> = (1..=members).map(|id| (id, Bytes::new())).collect();
         let (entries, hard_state) = bootstrap_entries(&ids);
         let mut cluster = Self {
@@ -142,7 +142,7 @@ impl Cluster {
         cluster
     }
 
-    pub fn start(&mut self, id: u64) {
+    pub(crate) fn start(&mut self, id: u64) {
         let node = self.nodes.get_mut(&id).unwrap();
         node.boots += 1;
         if node.machine.applied.index < node.disk.start.index {
@@ -169,7 +169,7 @@ impl Cluster {
 
     /// Crashes a member. Everything that was not durable is lost, except for the first `torn` writes in flight and the
     /// first `part` entries of the next one.
-    pub fn crash(&mut self, id: u64, torn: usize, part: usize) {
+    pub(crate) fn crash(&mut self, id: u64, torn: usize, part: usize) {
         let node = self.nodes.get_mut(&id).unwrap();
         node.core = None;
         for _ in 0..torn {
@@ -194,14 +194,14 @@ impl Cluster {
         node.files.clear();
     }
 
-    pub fn event(&mut self, id: u64, event: Event) {
+    pub(crate) fn event(&mut self, id: u64, event: Event) {
         if let Some(core) = &mut self.nodes.get_mut(&id).unwrap().core {
             core.handle(event).unwrap();
             self.poll(id);
         }
     }
 
-    pub fn poll(&mut self, id: u64) {
+    pub(crate) fn poll(&mut self, id: u64) {
         loop {
             let core = self.nodes.get_mut(&id).unwrap().core.as_mut().unwrap();
             let dropped = RefCell::new(&mut self.dropped);
@@ -302,7 +302,7 @@ impl Cluster {
     }
 
     /// Makes the next write durable. With `group`, makes all queued writes durable and reports them once.
-    pub fn persist(&mut self, id: u64, group: bool) -> bool {
+    pub(crate) fn persist(&mut self, id: u64, group: bool) -> bool {
         let node = self.nodes.get_mut(&id).unwrap();
         let mut last = None;
         let count = if group {
@@ -322,7 +322,7 @@ impl Cluster {
     }
 
     /// Runs the next job of the state machine.
-    pub fn apply(&mut self, id: u64) -> bool {
+    pub(crate) fn apply(&mut self, id: u64) -> bool {
         let node = self.nodes.get_mut(&id).unwrap();
         let Some(work) = node.work.pop_front() else {
             return false;
@@ -389,14 +389,14 @@ impl Cluster {
     }
 
     /// Makes the machine's state durable and reports it to the core.
-    pub fn flush(&mut self, id: u64) {
+    pub(crate) fn flush(&mut self, id: u64) {
         let node = self.nodes.get_mut(&id).unwrap();
         node.flushed = node.machine.clone();
         let index = node.flushed.applied.index;
         self.event(id, Event::Durable(index));
     }
 
-    pub fn deliver(&mut self, envelope: Envelope) {
+    pub(crate) fn deliver(&mut self, envelope: Envelope) {
         let Envelope {
             from,
             to,
@@ -426,7 +426,7 @@ impl Cluster {
     }
 
     /// Delivers, persists and applies until nothing is left to do. Messages are lost if `pass` returns false.
-    pub fn settle(&mut self, mut pass: impl FnMut(&Envelope) -> bool) {
+    pub(crate) fn settle(&mut self, mut pass: impl FnMut(&Envelope) -> bool) {
         let ids: Vec<u64> = self.nodes.keys().copied().collect();
         loop {
             let mut busy = false;
@@ -447,7 +447,7 @@ impl Cluster {
         }
     }
 
-    pub fn leader(&self) -> Option<u64> {
+    pub(crate) fn leader(&self) -> Option<u64> {
         let mut leaders: Vec<(u64, u64)> = Vec::new();
         for (id, node) in &self.nodes {
             if let Some(core) = &node.core
@@ -470,11 +470,11 @@ fn keep_files(node: &mut Node, write: &Write) {
     }
 }
 
-pub fn read_change(entry: &Entry) -> ConfChange {
+pub(crate) fn read_change(entry: &Entry) -> ConfChange {
     ConfChange::decode(entry.kind, entry.data.clone()).unwrap()
 }
 
-pub fn describe(write: &Write) -> String {
+pub(crate) fn describe(write: &Write) -> String {
     let mut parts = vec![format!("#{}", write.number)];
     if let Some(install) = &write.snapshot {
         parts.push(format!(

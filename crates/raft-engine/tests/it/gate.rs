@@ -8,13 +8,13 @@ use wal::{Dir, File, MemoryDir};
 
 /// Blocks syncs while it is shut.
 #[derive(Default)]
-pub struct Gate {
+pub(crate) struct Gate {
     shut: Mutex<bool>,
     changed: Condvar,
 }
 
 impl Gate {
-    pub fn set(&self, shut: bool) {
+    pub(crate) fn set(&self, shut: bool) {
         *self.shut.lock() = shut;
         self.changed.notify_all();
     }
@@ -27,7 +27,7 @@ impl Gate {
     }
 }
 
-pub struct GatedDir {
+pub(crate) struct GatedDir {
     pub inner: MemoryDir,
     pub gate: Arc<Gate>,
 }

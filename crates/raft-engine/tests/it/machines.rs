@@ -17,17 +17,17 @@ use wal::{MemoryDir, Wal};
 
 use crate::gate::{Gate, GatedDir};
 
-pub const TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// State of a state machine, visible to the test.
 #[derive(Clone, Default)]
-pub struct State {
+pub(crate) struct State {
     pub applied: AppliedPosition,
     pub commands: Vec<Bytes>,
 }
 
 /// A state machine that records commands in order.
-pub struct RecordingMachine {
+pub(crate) struct RecordingMachine {
     pub now: Arc<Mutex<State>>,
     pub changed: Arc<Condvar>,
     /// The state that survives a crash.
@@ -110,26 +110,26 @@ impl StateMachine for RecordingMachine {
 
 /// Connects engines by function calls. Messages to missing or disconnected engines are lost.
 #[derive(Default)]
-pub struct Network {
+pub(crate) struct Network {
     pub engines: Mutex<HashMap<u64, Handle>>,
     pub cut: Mutex<Vec<u64>>,
 }
 
-pub struct TestTransport {
+pub(crate) struct TestTransport {
     pub from: u64,
     pub network: Weak<Network>,
     pub folder: PathBuf,
 }
 
 impl TestTransport {
-    pub fn to(&self, id: u64) -> Option<Handle> {
+    pub(crate) fn to(&self, id: u64) -> Option<Handle> {
         let network = self.network.upgrade()?;
         let cut = network.cut.lock();
         let open = !cut.contains(&id) && !cut.contains(&self.from);
         open.then(|| network.engines.lock().get(&id).cloned())?
     }
 
-    pub fn own(&self) -> Option<Handle> {
+    pub(crate) fn own(&self) -> Option<Handle> {
         self.network.upgrade()?.engines.lock().get(&self.from).cloned()
     }
 }
@@ -160,7 +160,7 @@ impl Transport for TestTransport {
 }
 
 /// Everything of a member that outlives its process.
-pub struct Machine {
+pub(crate) struct Machine {
     pub id: u64,
     pub dir: MemoryDir,
     pub gate: Arc<Gate>,
@@ -171,7 +171,7 @@ pub struct Machine {
     pub faults: Arc<Mutex<Vec<String>>>,
 }
 
-pub struct Cluster {
+pub(crate) struct Cluster {
     pub network: Arc<Network>,
     pub machines: Vec<Machine>,
     pub folder: tempfile::TempDir,
@@ -179,7 +179,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub fn new(count: u64, tune: fn(&mut Options)) -> Self {
+    pub(crate) fn new(count: u64, tune: fn(&mut Options)) -> Self {
         let mut cluster = Self {
             network: Arc::default(),
             machines: Vec::new(),
@@ -199,7 +199,7 @@ impl Cluster {
         cluster
     }
 
-    pub fn add(&mut self, id: u64) {
+    pub(crate) fn add(&mut self, id: u64) {
         self.machines.push(Machine {
             id,
             dir: MemoryDir::new(),
@@ -212,7 +212,7 @@ impl Cluster {
         });
     }
 
-    pub fn options(&self, id: u64) -> Options {
+    pub(crate) fn options(&self, id: u64) -> Options {
         let machine = self.machine(id);
         let folder = self.folder.path().join(format!("snapshots-{id}"));
         let faults = machine.faults.clone();
@@ -223,7 +223,7 @@ impl Cluster {
         options
     }
 
-    pub fn boot(&mut self, id: u64, bootstrap: Bootstrap) -> Handle {
+    pub(crate) fn boot(&mut self, id: u64, bootstrap: Bootstrap) -> Handle {
         let machine = self.machines.iter_mut().find(|machine| machine.id == id).unwrap();
         machine.boots += 1;
         let wal_options = wal::Options {
@@ -266,16 +266,16 @@ impl Cluster {
         handle
     }
 
-    pub fn machine_mut(&mut self, id: u64) -> &mut Machine {
+    pub(crate) fn machine_mut(&mut self, id: u64) -> &mut Machine {
         &mut self.machines[id as usize - 1]
     }
 
-    pub fn machine(&self, id: u64) -> &Machine {
+    pub(crate) fn machine(&self, id: u64) -> &Machine {
         self.machines.iter().find(|machine| machine.id == id).unwrap()
     }
 
     /// Stops a member and discards its unsynced data.
-    pub fn kill(&mut self, id: u64, seed: u64) {
+    pub(crate) fn kill(&mut self, id: u64, seed: u64) {
         let engine = self.network.engines.lock().remove(&id).unwrap();
         let machine = self.machines.iter_mut().find(|machine| machine.id == id).unwrap();
         machine.dir = machine.dir.crash(seed);
@@ -284,12 +284,12 @@ impl Cluster {
         *machine.durable.lock() = durable;
     }
 
-    pub fn engine(&self, id: u64) -> Handle {
+    pub(crate) fn engine(&self, id: u64) -> Handle {
         self.network.engines.lock()[&id].clone()
     }
 
     /// Waits until there is a leader that can confirm a read.
-    pub fn leader(&self) -> Handle {
+    pub(crate) fn leader(&self) -> Handle {
         for _ in 0..1000 {
             let engines: Vec<Handle> = self.network.engines.lock().values().cloned().collect();
             for engine in engines {
@@ -303,7 +303,7 @@ impl Cluster {
     }
 
     /// Waits until the state of a member satisfies `done`.
-    pub fn wait_for(&self, id: u64, done: impl Fn(&State) -> bool) {
+    pub(crate) fn wait_for(&self, id: u64, done: impl Fn(&State) -> bool) {
         let machine = self.machine(id);
         let mut state = machine.now.lock();
         while !done(&state) {
@@ -317,7 +317,7 @@ impl Cluster {
         }
     }
 
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         let engines = std::mem::take(&mut *self.network.engines.lock());
         engines.values().for_each(Handle::stop);
     }
@@ -330,11 +330,11 @@ impl Drop for Cluster {
 }
 
 #[expect(clippy::disallowed_methods, reason = "polls an engine that runs on real time")]
-pub fn pause() {
+pub(crate) fn pause() {
     std::thread::sleep(Duration::from_millis(5));
 }
 
-pub fn read(engine: &Handle) -> Result<u64, ReadError> {
+pub(crate) fn read(engine: &Handle) -> Result<u64, ReadError> {
     let (send, receive) = mpsc::channel();
     engine.read_index(Box::new(move |outcome| {
         let _ = send.send(outcome);
@@ -342,10 +342,10 @@ pub fn read(engine: &Handle) -> Result<u64, ReadError> {
     receive.recv_timeout(TIMEOUT).expect("every read completes")
 }
 
-pub fn command(number: u64) -> Bytes {
+pub(crate) fn command(number: u64) -> Bytes {
     format!("command {number:06}").into()
 }
 
-pub fn commands(range: std::ops::Range<u64>) -> Vec<Bytes> {
+pub(crate) fn commands(range: std::ops::Range<u64>) -> Vec<Bytes> {
     range.map(command).collect()
 }

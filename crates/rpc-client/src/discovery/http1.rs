@@ -13,7 +13,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 const REDIRECTS_MAX: usize = 5;
 
 /// Sends a request and follows redirects. `form` is sent as the body.
-pub async fn request(method: Method, url: &Url, form: Option<String>) -> Result<(StatusCode, Bytes)> {
+pub(crate) async fn request(method: Method, url: &Url, form: Option<String>) -> Result<(StatusCode, Bytes)> {
     let mut url = url.clone();
     for _ in 0..=REDIRECTS_MAX {
         let result = tokio::time::timeout(TIMEOUT, request_once(&method, &url, form.clone())).await;

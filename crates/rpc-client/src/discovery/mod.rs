@@ -12,5 +12,5 @@ mod srv;
 
 pub use error::{Error, Result};
 pub use public::{join_by_url, parse_members};
-pub use registry::{BACKOFF, DiscoveryClient, initial_cluster};
+pub use registry::{BACKOFF, DiscoveryClient};
 pub use srv::{Record, Resolver};

@@ -151,7 +151,7 @@ impl Registered {
 }
 
 /// Joins the first `size` members into one text.
-pub fn initial_cluster(members: Vec<(String, String)>, size: usize) -> String {
+pub(crate) fn initial_cluster(members: Vec<(String, String)>, size: usize) -> String {
     let members: Vec<String> = members.into_iter().take(size).map(|(_, member)| member).collect();
     members.join(",")
 }

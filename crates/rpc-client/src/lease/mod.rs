@@ -16,7 +16,6 @@ use renewals::{Ticket, Want};
 use renewer::Renewer;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
-use tokio::time::Instant;
 use tonic::{Response, Status};
 use waiter::{Answer, Lapse, Waiter};
 
@@ -102,13 +101,6 @@ impl KeepAlive {
     pub fn granted(&mut self, sent: Moment, ttl: i64) {
         self.last = Some(expiry(sent, ttl));
         self.lapse.send_replace(Lapse::Unanswered);
-    }
-
-    /// Records a grant or a renewal. Returns the new time of expiry.
-    #[doc(hidden)]
-    pub fn renewed(&mut self, sent: Instant, ttl: i64) -> Instant {
-        self.granted(Moment::at(sent), ttl);
-        sent + duration(ttl)
     }
 
     /// Returns why [`next`](Self::next) has returned `None`.

@@ -1,7 +1,7 @@
 //! Locks and elections, with the same keys as etcd's own client, and the sessions that hold them.
 
 mod claims;
-pub mod election;
-pub mod mutex;
-pub mod queue;
-pub mod session;
+pub(crate) mod election;
+pub(crate) mod mutex;
+pub(crate) mod queue;
+pub(crate) mod session;

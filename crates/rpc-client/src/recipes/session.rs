@@ -27,7 +27,7 @@ pub(crate) struct Expiry {
 }
 
 impl Expiry {
-    pub fn has_passed(&self) -> bool {
+    pub(crate) fn has_passed(&self) -> bool {
         self.is_within(Duration::ZERO)
     }
 
@@ -50,7 +50,7 @@ impl Expiry {
     }
 
     /// Runs a call until the lease expires.
-    pub async fn limit<A>(&self, call: impl Future<Output = Result<A>>) -> Result<A> {
+    pub(crate) async fn limit<A>(&self, call: impl Future<Output = Result<A>>) -> Result<A> {
         tokio::select! {
             biased;
             () = self.within(Duration::ZERO) => Err(Error::SessionExpired),

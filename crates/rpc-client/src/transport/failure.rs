@@ -42,7 +42,7 @@ pub(crate) fn is_wrong_endpoint(status: &Status) -> bool {
 
 /// Returns whether the request was certainly not processed, so that even a write can be repeated: the server has refused
 /// it, or the connection failed before anything was sent.
-pub fn is_unprocessed(status: &Status) -> bool {
+pub(crate) fn is_unprocessed(status: &Status) -> bool {
     is_refused(status)
         || has_source(status, |error| {
             error.is::<tonic::ConnectError>() || error.is::<Handshake>()

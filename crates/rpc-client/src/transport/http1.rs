@@ -12,7 +12,7 @@ const METRICS_BYTES_MAX: usize = 16 << 20;
 
 /// Sends an HTTP/1 request over a new connection, and receives a response of up to `bytes_max` bytes. The caller sets
 /// the time limit.
-pub async fn http_request(
+pub(crate) async fn http_request(
     endpoint: &str,
     options: &Options,
     mut request: Request<Bytes>,

@@ -1,10 +1,10 @@
 //! Connections to the endpoints of a cluster, and the choice among them. Knows no method of the API.
 
-pub mod connection;
+pub(crate) mod connection;
 pub(crate) mod direct;
-pub mod failover;
-pub mod failure;
-pub mod http1;
-pub mod link;
-pub mod pool;
-pub mod tls;
+pub(crate) mod failover;
+pub(crate) mod failure;
+pub(crate) mod http1;
+pub(crate) mod link;
+pub(crate) mod pool;
+pub(crate) mod tls;

@@ -5,7 +5,7 @@ mod cursor;
 mod follower;
 mod liveness;
 pub(crate) mod multiplexer;
-pub mod progress;
+pub(crate) mod progress;
 pub(crate) mod queue;
 #[cfg(test)]
 mod tests;

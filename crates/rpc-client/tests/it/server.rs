@@ -20,7 +20,7 @@ type RpcResult<T> = Result<Response<T>, Status>;
 
 /// Behavior of the server for one request.
 #[derive(Clone, Debug)]
-pub enum Behavior {
+pub(crate) enum Behavior {
     Respond,
     Reject(Code, &'static str),
     /// Never responds.
@@ -29,13 +29,13 @@ pub enum Behavior {
 
 /// Responses of one watch stream. Afterwards, the stream breaks or stays idle.
 #[derive(Clone, Debug)]
-pub struct WatchScript {
+pub(crate) struct WatchScript {
     pub responses: Vec<WatchResponse>,
     pub breaks: bool,
 }
 
 #[derive(Default)]
-pub struct State {
+pub(crate) struct State {
     /// For the next requests. Later ones succeed.
     pub behaviors: VecDeque<Behavior>,
     pub watches: VecDeque<WatchScript>,
@@ -56,7 +56,7 @@ pub struct State {
 }
 
 #[derive(Clone)]
-pub struct FakeServer {
+pub(crate) struct FakeServer {
     pub state: Arc<Mutex<State>>,
     pub endpoint: String,
     health: HealthReporter,
@@ -72,7 +72,7 @@ impl Drop for FakeServer {
 }
 
 impl FakeServer {
-    pub async fn start(behaviors: impl IntoIterator<Item = Behavior>) -> FakeServer {
+    pub(crate) async fn start(behaviors: impl IntoIterator<Item = Behavior>) -> FakeServer {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = listener.local_addr().unwrap().to_string();
         let state = Arc::new(Mutex::new(State {
@@ -98,19 +98,19 @@ impl FakeServer {
     }
 
     /// Fails health checks from now on.
-    pub async fn stop_serving(&self) {
+    pub(crate) async fn stop_serving(&self) {
         self.health
             .set_service_status("", ServingStatus::NotServing)
             .await;
     }
 
-    pub fn requests(&self) -> Vec<String> {
+    pub(crate) fn requests(&self) -> Vec<String> {
         self.state.lock().unwrap().requests.clone()
     }
 }
 
 #[derive(Clone)]
-pub struct Service(Arc<Mutex<State>>);
+pub(crate) struct Service(Arc<Mutex<State>>);
 
 impl Service {
     async fn respond<Q, A: Default>(&self, name: &str, request: &Request<Q>) -> RpcResult<A> {

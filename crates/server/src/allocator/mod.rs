@@ -4,7 +4,6 @@
 
 mod memory_pressure;
 
-#[doc(hidden)]
 pub use memory_pressure::watch_memory;
 
 #[global_allocator]

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const PAGE: usize = 4096;
 
-pub type Rows = Vec<(Vec<u8>, Vec<u8>)>;
+pub(crate) type Rows = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// A decoded file.
-pub struct Database {
+pub(crate) struct Database {
     pub buckets: BTreeMap<String, Rows>,
     /// Height of each bucket's tree.
     pub levels: BTreeMap<String, usize>,
@@ -18,12 +18,12 @@ pub struct Database {
 }
 
 /// Backs up a view and reads the file.
-pub fn back_up(view: &View) -> Database {
+pub(crate) fn back_up(view: &View) -> Database {
     back_up_with(view, &[])
 }
 
 /// Like [`back_up`], with raft's configuration.
-pub fn back_up_with(view: &View, configuration: &[u8]) -> Database {
+pub(crate) fn back_up_with(view: &View, configuration: &[u8]) -> Database {
     let source = Source {
         view,
         applied: (LogIndex(70), Term(3)),
@@ -39,7 +39,7 @@ pub fn back_up_with(view: &View, configuration: &[u8]) -> Database {
 
 impl Database {
     /// Reads everything. Panics if bbolt's checker would report an error.
-    pub fn open(bytes: Vec<u8>) -> Database {
+    pub(crate) fn open(bytes: Vec<u8>) -> Database {
         let file = File(&bytes);
         assert_eq!(bytes.len() % PAGE, 0);
         let pages = file.u64(0, 56);
@@ -76,7 +76,7 @@ impl Database {
     }
 
     /// Returns the rows of a bucket as text.
-    pub fn text(&self, bucket: &str) -> Vec<String> {
+    pub(crate) fn text(&self, bucket: &str) -> Vec<String> {
         self.buckets[bucket]
             .iter()
             .map(|(key, value)| format!("{} = {}", key.escape_ascii(), value.escape_ascii()))

@@ -27,22 +27,22 @@ use wal::Entry;
 /// Members, and the IDs that cannot be used again.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Membership {
-    pub members: BTreeMap<MemberId, Member>,
-    pub removed: BTreeSet<MemberId>,
+    pub(crate) members: BTreeMap<MemberId, Member>,
+    pub(crate) removed: BTreeSet<MemberId>,
 }
 
 /// The sources for the members at one index of the log.
 pub(crate) struct Sources<'a> {
     /// Members and cluster version in the database.
-    pub database: &'a Cluster,
+    pub(crate) database: &'a Cluster,
     /// Raft's configuration in the last snapshot; empty without a snapshot, and `None` if it is unknown.
-    pub configuration: Option<Configuration>,
+    pub(crate) configuration: Option<Configuration>,
     /// The v2 store in the last snapshot; empty if it is unknown.
-    pub v2_store: &'a [u8],
+    pub(crate) v2_store: &'a [u8],
     /// The entries after the snapshot that the database includes.
-    pub entries: &'a [Entry],
+    pub(crate) entries: &'a [Entry],
     /// The member itself.
-    pub own: Option<MemberId>,
+    pub(crate) own: Option<MemberId>,
 }
 
 impl Membership {
@@ -58,7 +58,7 @@ impl Membership {
 
     /// Returns the members of an etcd that starts.
     #[seeded_bug(DataDirBug::MembersFromDatabase, version >= Some(..) => true)]
-    pub fn at_start(sources: &Sources<'_>) -> Result<Membership> {
+    pub(crate) fn at_start(sources: &Sources<'_>) -> Result<Membership> {
         let version = sources.database.version();
         match version >= Some(Version::new(3, 7)) {
             true => Ok(Membership::of(sources.database)),
@@ -67,7 +67,7 @@ impl Membership {
     }
 
     /// Returns the members that Raft's snapshot and the entries after it result in.
-    pub fn of_raft(sources: &Sources<'_>) -> Result<Membership> {
+    pub(crate) fn of_raft(sources: &Sources<'_>) -> Result<Membership> {
         let database = Membership::of(sources.database);
         let Some(configuration) = &sources.configuration else {
             return Ok(database);
@@ -158,7 +158,7 @@ impl Membership {
     }
 
     /// Returns the IDs of the members that `database` has in another role, or that only one of both has.
-    pub fn differences(&self, database: &Cluster) -> Vec<MemberId> {
+    pub(crate) fn differences(&self, database: &Cluster) -> Vec<MemberId> {
         let role = |member: &Member| (member.id, member.is_learner);
         let ours: BTreeSet<_> = self.members.values().map(role).collect();
         let theirs: BTreeSet<_> = database.members().map(role).collect();

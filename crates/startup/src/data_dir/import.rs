@@ -26,10 +26,10 @@ use wal::Recovered;
 
 /// A database of etcd.
 pub(crate) struct Database {
-    pub path: PathBuf,
-    pub reader: BboltReader,
+    pub(crate) path: PathBuf,
+    pub(crate) reader: BboltReader,
     /// Index of the last entry that it includes; 0 if it was never used.
-    pub index: u64,
+    pub(crate) index: u64,
 }
 
 impl Database {
@@ -41,7 +41,7 @@ impl Database {
 
     /// Returns the database that etcd would start with. `file` is `member/snap/db`.
     #[seeded_bug(DataDirBug::ReceivedSnapshotIgnored, received.is_file() => false)]
-    pub fn select(layout: &Layout, file: &File, log: Option<&Log>) -> Result<Database> {
+    pub(crate) fn select(layout: &Layout, file: &File, log: Option<&Log>) -> Result<Database> {
         let path = layout.database();
         let database = Database::read(file.try_clone().at(&path)?, path)?;
         let marker = log.map_or(0, |log| log.contents().marker.index);
@@ -112,12 +112,12 @@ pub(crate) struct Import {
     term: u64,
     /// Whether etcd's tools have restored it, and no leader has continued it.
     is_restored: bool,
-    pub members: KnownMembers,
+    pub(crate) members: KnownMembers,
 }
 
 impl Import {
     /// Checks everything that does not need the whole database.
-    pub fn plan(layout: &Layout, database: Database, log: &Log) -> Result<Import> {
+    pub(crate) fn plan(layout: &Layout, database: Database, log: &Log) -> Result<Import> {
         let contents = log.contents();
         let cluster = database.cluster()?;
         let storage = database.reader.storage_version().at(&database.path)?;
@@ -158,7 +158,7 @@ impl Import {
     }
 
     /// Checks the whole database, and fills the store that `open` returns.
-    pub fn run(&self, open: impl FnOnce() -> Result<Arc<dyn Backend>>) -> Result<Restored> {
+    pub(crate) fn run(&self, open: impl FnOnce() -> Result<Arc<dyn Backend>>) -> Result<Restored> {
         let database = &self.database;
         info!(
             path = %database.path.display(),

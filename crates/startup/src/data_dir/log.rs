@@ -11,14 +11,14 @@ use wal::{Entry, Inspection, Metadata, Recovered, Wal};
 
 /// A log that was read. Its directory is locked until this is dropped.
 pub(crate) struct Log {
-    pub identity: Identity,
-    pub inspection: Inspection,
+    pub(crate) identity: Identity,
+    pub(crate) inspection: Inspection,
     lock: wal::Disk,
 }
 
 impl Log {
     /// Reads the log in `dir`. Returns `None` if there is none.
-    pub fn read(dir: &Path) -> Result<Option<Log>> {
+    pub(crate) fn read(dir: &Path) -> Result<Option<Log>> {
         if !Wal::exists(dir).at(dir)? {
             return Ok(None);
         }
@@ -44,11 +44,11 @@ impl Log {
     }
 
     /// Frees the memory of the entries, and keeps the directory locked.
-    pub fn into_lock(self) -> wal::Disk {
+    pub(crate) fn into_lock(self) -> wal::Disk {
         self.lock
     }
 
-    pub fn contents(&self) -> &Recovered {
+    pub(crate) fn contents(&self) -> &Recovered {
         &self.inspection.recovered
     }
 }

@@ -21,7 +21,6 @@
 
 mod accepted_loss;
 mod etcd_members;
-#[doc(hidden)]
 pub mod handoff;
 mod import;
 pub(crate) mod log;
@@ -44,7 +43,6 @@ pub use crate::files::error::{Error, Result};
 pub use crate::files::layout::current_store;
 pub use accepted_loss::{AcceptedLoss, ConsentBug};
 pub use import::import_received_snapshot;
-#[doc(hidden)]
 pub use marker::MarkerBug;
 pub use new_member::{NewMember, NextRevision, awaits_raise};
 pub use open::{DataDir, Options};

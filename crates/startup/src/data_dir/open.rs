@@ -96,7 +96,7 @@ impl DataDir {
     }
 
     /// Returns the members that etcd knew, if the directory belongs to etcd. Fails if it cannot be imported.
-    pub fn etcd_members(&self) -> Result<Option<&KnownMembers>> {
+    pub(crate) fn etcd_members(&self) -> Result<Option<&KnownMembers>> {
         match &self.state {
             State::Etcd(import) => match &**import {
                 Ok(import) => Ok(Some(&import.members)),

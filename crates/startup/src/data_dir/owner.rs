@@ -25,22 +25,22 @@ pub(crate) enum Owner {
 /// How far a state has applied the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Position {
-    pub index: u64,
-    pub revision: i64,
+    pub(crate) index: u64,
+    pub(crate) revision: i64,
 }
 
 /// A database and a store, side by side.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Comparison {
-    pub database: Position,
-    pub store: Position,
-    pub store_term: u64,
+    pub(crate) database: Position,
+    pub(crate) store: Position,
+    pub(crate) store_term: u64,
     /// Whether they differ in a revision that both have.
-    pub revisions_differ: bool,
+    pub(crate) revisions_differ: bool,
 }
 
 impl Comparison {
-    pub fn new(database: &Database, store: &Store) -> Result<Comparison> {
+    pub(crate) fn new(database: &Database, store: &Store) -> Result<Comparison> {
         let (newest, compacted) = database.reader.position().at(&database.path)?;
         let view = store.keys.view();
         let common = compacted.max(view.compacted()).0 + 1..=newest.min(view.revision()).0;
@@ -76,7 +76,7 @@ impl Comparison {
 
     /// Returns the owner, or the reason why the two states may be different histories.
     #[seeded_bug(DataDirBug::OutdatedStoreUsed, return Ok(Owner::Quorate))]
-    pub fn owner(&self, log: &Recovered, written_last_by_etcd: bool) -> Result<Owner, &'static str> {
+    pub(crate) fn owner(&self, log: &Recovered, written_last_by_etcd: bool) -> Result<Owner, &'static str> {
         let Comparison { database, store, .. } = *self;
         let by_revision = database.revision.cmp(&store.revision);
         let is_in_order = by_revision == Ordering::Equal || by_revision == database.index.cmp(&store.index);

@@ -149,7 +149,7 @@ impl Staging {
     }
 
     /// Makes the recorded member that of the directory. After a failure, [`Staging::recover`] continues.
-    pub fn install(&self) -> Result<()> {
+    pub(crate) fn install(&self) -> Result<()> {
         self.disk
             .rename(&self.marker("digest"), &self.marker("decided"))?;
         self.finish()
@@ -157,7 +157,7 @@ impl Staging {
 
     /// Removes all files of the restore. The markers go first, so that they never describe a partial member.
     #[seeded_bug(StagingBug::DigestOutlivesStore, layout.restoring().exists() => false)]
-    pub fn remove(&self) -> Result<()> {
+    pub(crate) fn remove(&self) -> Result<()> {
         let (disk, layout) = (&self.disk, &self.layout);
         if layout.restoring().exists() {
             disk.remove_file(&self.marker("digest"))?;

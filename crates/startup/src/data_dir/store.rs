@@ -16,16 +16,15 @@ pub type StoreOpener = Arc<dyn Fn(&Path) -> storage::Result<Arc<dyn Backend>> + 
 
 /// An open store. The engine locks it until this is dropped.
 pub(crate) struct Store {
-    pub path: PathBuf,
-    pub keys: mvcc::Store,
-    pub applied: ConsistentIndex,
-    pub cluster: Cluster,
-    pub backend: Arc<dyn Backend>,
+    pub(crate) path: PathBuf,
+    pub(crate) keys: mvcc::Store,
+    pub(crate) applied: ConsistentIndex,
+    pub(crate) cluster: Cluster,
+    pub(crate) backend: Arc<dyn Backend>,
     _writer: mvcc::Writer,
 }
 
 /// Returns the number of entries that a stopped member has only in its log, or `None` if that cannot be read.
-#[doc(hidden)]
 pub fn entries_after_store(wal_dir: &Path, store: &dyn storage::Backend) -> Option<usize> {
     let applied = ConsistentIndex::load(&*store.snapshot().ok()?).ok()?.index.0;
     let log = wal::Wal::read(wal_dir).ok()??;
@@ -38,7 +37,7 @@ pub fn entries_after_store(wal_dir: &Path, store: &dyn storage::Backend) -> Opti
 }
 
 impl Store {
-    pub fn open(path: &Path, open: &StoreOpener) -> Result<Store> {
+    pub(crate) fn open(path: &Path, open: &StoreOpener) -> Result<Store> {
         // The engine would create an empty store.
         if !path.is_dir() {
             fail!(
@@ -65,19 +64,19 @@ impl Store {
     }
 
     /// Returns Raft's configuration as the members define it.
-    pub fn configuration(&self) -> Configuration {
+    pub(crate) fn configuration(&self) -> Configuration {
         configuration_of(self.cluster.members())
     }
 
     /// Returns the stored configuration if it contradicts the members. Imports by versions without the placeholder took
     /// it from a row that etcd does not maintain.
-    pub fn wrong_configuration(&self) -> Option<Configuration> {
+    pub(crate) fn wrong_configuration(&self) -> Option<Configuration> {
         let stored = Configuration::decode(&self.applied.configuration)?;
         (!stored.is_joint() && stored != self.configuration()).then_some(stored)
     }
 
     /// Makes the store durable, with the configuration that its members define.
-    pub fn repair_and_flush(&mut self) -> Result<()> {
+    pub(crate) fn repair_and_flush(&mut self) -> Result<()> {
         if self.wrong_configuration().is_some() {
             tracing::warn!(
                 "the stored voters differ from the members, because of an import from etcd; correcting them"

@@ -87,7 +87,7 @@ impl Outage {
 
 impl Absences {
     /// Takes note of the leader, and of the other members with whether each is connected.
-    pub fn observe<'a>(
+    pub(crate) fn observe<'a>(
         &mut self,
         now: u64,
         has_leader: bool,
@@ -145,7 +145,7 @@ impl Absences {
     }
 
     /// Returns a time at which an absent member had just left.
-    pub fn left_at(&self, member: u64) -> Option<u64> {
+    pub(crate) fn left_at(&self, member: u64) -> Option<u64> {
         let presence = self.members.get(&member).filter(|presence| presence.is_absent)?;
         Some((presence.since + DISCONNECT_MS).min(self.observed_at))
     }
@@ -153,7 +153,7 @@ impl Absences {
     /// Returns the state of the cluster when a history at the address of `member` began.
     #[seeded_bug(AuthorityBug::RestoreAlwaysWins, Finding::KeptWorking => Finding::NoQuorum)]
     #[seeded_bug(AuthorityBug::OutagesForgotten, outage.to >= began => false)]
-    pub fn finding(&self, member: u64, began: u64) -> Finding {
+    pub(crate) fn finding(&self, member: u64, began: u64) -> Finding {
         let Some(presence) = self.members.get(&member) else {
             return Finding::Unknown;
         };
@@ -190,7 +190,7 @@ impl Absences {
 
     /// Returns whether the file must be written. A crash makes the time since its last write look like an outage, which
     /// matters only while a member is absent. A complete cluster therefore writes nothing.
-    pub fn is_ahead_of(&self, saved: &Absences) -> bool {
+    pub(crate) fn is_ahead_of(&self, saved: &Absences) -> bool {
         let absent = self.members.values().filter(|presence| presence.is_absent);
         let is_due = absent.map(|presence| presence.since).max().is_some_and(|since| {
             let interval = self.observed_at.saturating_sub(since) / 8;

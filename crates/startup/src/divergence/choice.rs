@@ -13,12 +13,12 @@ const CHOICES_MAX: usize = 32;
 /// The name of a history. Copies of one disk share it, and differ only in their lineages.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct HistoryId {
-    pub cluster: u64,
-    pub stage: Stage,
+    pub(crate) cluster: u64,
+    pub(crate) stage: Stage,
 }
 
 impl HistoryId {
-    pub fn of(record: &Record) -> HistoryId {
+    pub(crate) fn of(record: &Record) -> HistoryId {
         HistoryId {
             cluster: record.cluster,
             stage: record.stage,
@@ -29,9 +29,9 @@ impl HistoryId {
 /// The decision to keep the history of a member instead of another one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Choice {
-    pub dropped: HistoryId,
+    pub(crate) dropped: HistoryId,
     /// Higher than that of an earlier choice for the other side, which it reverses.
-    pub round: u64,
+    pub(crate) round: u64,
 }
 
 /// The choices in favor of one history. Its members pass them on to each other.
@@ -40,13 +40,13 @@ pub(crate) struct Choices(pub Vec<Choice>);
 
 impl Choices {
     /// Returns the round of the latest choice against a history, or 0.
-    pub fn round(&self, dropped: HistoryId) -> u64 {
+    pub(crate) fn round(&self, dropped: HistoryId) -> u64 {
         let choice = self.0.iter().find(|choice| choice.dropped == dropped);
         choice.map_or(0, |choice| choice.round)
     }
 
     /// Adds the choices of the same history. Returns whether one of them was new.
-    pub fn merge(&mut self, others: &Choices) -> bool {
+    pub(crate) fn merge(&mut self, others: &Choices) -> bool {
         let before = self.clone();
         for choice in others
             .0

@@ -311,7 +311,7 @@ pub(crate) fn refuses_force(own: &Profile, url: &str, other: &Profile) -> bool {
 impl Conflict {
     /// Returns the URLs to record, if the member could serve again without an answer from them.
     #[seeded_bug(StartBug::YieldForgotten, return None)]
-    pub fn lasting_urls(&self, own: &Profile) -> Option<&[String]> {
+    pub(crate) fn lasting_urls(&self, own: &Profile) -> Option<&[String]> {
         match self {
             _ if own.record().is_empty() => None,
             Conflict::Replaced(urls)

@@ -31,7 +31,7 @@ struct Contact {
 /// A member of another history that shares an address with this one.
 pub(crate) struct Rival<'a> {
     url: &'a String,
-    pub profile: &'a Profile,
+    pub(crate) profile: &'a Profile,
     /// Whether a member has served clients there. Otherwise only `member add` has named the address.
     shares_clients: bool,
 }
@@ -40,17 +40,17 @@ pub(crate) struct Rival<'a> {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Problem {
     /// Peer URLs of their members.
-    pub urls: BTreeSet<String>,
+    pub(crate) urls: BTreeSet<String>,
     /// Whether clients can write to one of them and to this one.
-    pub is_split_brain: bool,
+    pub(crate) is_split_brain: bool,
 }
 
 impl Contacts {
-    pub fn on_response(&mut self, url: String, profile: Profile, times: RoundTrip, at: Duration) {
+    pub(crate) fn on_response(&mut self, url: String, profile: Profile, times: RoundTrip, at: Duration) {
         self.responses.insert(url, Contact { at, times, profile });
     }
 
-    pub fn on_call(&mut self, profile: Profile, at: Duration) {
+    pub(crate) fn on_call(&mut self, profile: Profile, at: Duration) {
         let record = profile.record();
         let ids = [record.cluster, record.member, record.directory];
         if self.callers.len() < CALLERS_MAX || self.callers.contains_key(&ids) {
@@ -66,29 +66,29 @@ impl Contacts {
     }
 
     /// Forgets the responses from these URLs.
-    pub fn forget(&mut self, urls: &[String]) {
+    pub(crate) fn forget(&mut self, urls: &[String]) {
         self.responses.retain(|url, _| !urls.contains(url));
     }
 
-    pub fn expire(&mut self, now: Duration) {
+    pub(crate) fn expire(&mut self, now: Duration) {
         self.responses
             .retain(|_, contact| now < contact.at + PROFILE_LIFETIME);
         self.callers
             .retain(|_, contact| now < contact.at + PROFILE_LIFETIME);
     }
 
-    pub fn responses(&self) -> impl Iterator<Item = (&String, &Profile)> {
+    pub(crate) fn responses(&self) -> impl Iterator<Item = (&String, &Profile)> {
         self.responses
             .iter()
             .map(|(url, contact)| (url, &contact.profile))
     }
 
-    pub fn callers(&self) -> impl Iterator<Item = &Profile> {
+    pub(crate) fn callers(&self) -> impl Iterator<Item = &Profile> {
         self.callers.values().map(|contact| &contact.profile)
     }
 
     /// Returns the findings about the processes that have responded, by their numbers.
-    pub fn findings(&self, own: &Profile, absences: &Absences) -> BTreeMap<u64, Finding> {
+    pub(crate) fn findings(&self, own: &Profile, absences: &Absences) -> BTreeMap<u64, Finding> {
         let responses = self.responses.iter();
         responses
             .filter_map(|(url, contact)| examine(absences, own, url, &contact.profile, contact.times))
@@ -96,7 +96,7 @@ impl Contacts {
     }
 
     #[seeded_bug(AuthorityBug::CallerNotReported, profile.finding(own) => return None)]
-    pub fn rivals<'a>(&'a self, own: &'a Profile) -> impl Iterator<Item = Rival<'a>> {
+    pub(crate) fn rivals<'a>(&'a self, own: &'a Profile) -> impl Iterator<Item = Rival<'a>> {
         let responders = self.responses().filter_map(|(url, profile)| {
             let shares_clients = shares_address(own, profile, std::slice::from_ref(url))?;
             Some(Rival {
@@ -128,11 +128,11 @@ impl Contacts {
         all.filter(|rival| own.is_foreign_to(rival.profile) && !promotion::awaits(own, rival.profile))
     }
 
-    pub fn has_rival_at(&self, own: &Profile, urls: &[String]) -> bool {
+    pub(crate) fn has_rival_at(&self, own: &Profile, urls: &[String]) -> bool {
         self.rivals(own).any(|rival| urls.contains(rival.url))
     }
 
-    pub fn problem(&self, own: &Profile) -> Problem {
+    pub(crate) fn problem(&self, own: &Profile) -> Problem {
         let serves = |member: &Profile| member.has_leader() && member.has_served();
         Problem {
             urls: self.rivals(own).map(|rival| rival.url.clone()).collect(),

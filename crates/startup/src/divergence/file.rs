@@ -20,42 +20,42 @@ use std::path::Path;
 #[serde(default)]
 pub(crate) struct History {
     /// Number of the data directory, as in the founding's record. An earlier version may have replaced that record.
-    pub directory: u64,
-    pub origin: Origin,
+    pub(crate) directory: u64,
+    pub(crate) origin: Origin,
     /// Whether the member has served clients from this directory.
-    pub has_served: bool,
+    pub(crate) has_served: bool,
     /// Whether the last start had `--force-new-cluster`.
-    pub had_force_flag: bool,
+    pub(crate) had_force_flag: bool,
     /// The lineage at the last election.
-    pub lineage: Lineage,
-    pub members: Vec<Member>,
+    pub(crate) lineage: Lineage,
+    pub(crate) members: Vec<Member>,
     /// The members that `--force-new-cluster` has removed here, and whose addresses no member has taken since.
-    pub former: Vec<Member>,
+    pub(crate) former: Vec<Member>,
     /// The peer URLs that this member advertised at its last start with `--force-new-cluster`.
-    pub forced_at: Vec<String>,
+    pub(crate) forced_at: Vec<String>,
     /// Number of members before `--force-new-cluster`.
-    pub size_before_force: usize,
+    pub(crate) size_before_force: usize,
     /// An applied index at or after the entry that last gave the only voter a second one.
-    pub alone_until: u64,
+    pub(crate) alone_until: u64,
     /// The replicas that continue in this founding, if it began with the promotion of a standby.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub promoted: Option<BTreeSet<u64>>,
+    pub(crate) promoted: Option<BTreeSet<u64>>,
     #[serde(skip_serializing_if = "is_default")]
-    pub descent: Descent,
+    pub(crate) descent: Descent,
     /// `None` until the member has served, and in the directory of an earlier version.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub first_served: Option<FirstServed>,
+    pub(crate) first_served: Option<FirstServed>,
     #[serde(skip_serializing_if = "is_default")]
-    pub choices: Choices,
+    pub(crate) choices: Choices,
     /// Revision of the users and roles.
     #[serde(skip_serializing_if = "is_default")]
-    pub auth_revision: u64,
+    pub(crate) auth_revision: u64,
     /// Digest of the `--initial-cluster-token` with which the member has last had a quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub token: Option<u32>,
+    pub(crate) token: Option<u32>,
     /// Digest of the `--initial-cluster` with which it has last had a quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub listed: Option<u32>,
+    pub(crate) listed: Option<u32>,
 }
 
 /// The clusters that a founding has come from. Members that join it take this over.
@@ -63,18 +63,18 @@ pub(crate) struct History {
 #[serde(default)]
 pub(crate) struct Descent {
     /// IDs of the members in the snapshot that it was restored from.
-    pub restored_from: BTreeSet<u64>,
+    pub(crate) restored_from: BTreeSet<u64>,
     /// The foundings that it was forced from, at the address that the forced member had in them.
-    pub replaced: Vec<Stage>,
+    pub(crate) replaced: Vec<Stage>,
     /// Revision of the users and roles that have authorized its promotion.
-    pub promoted_with: Option<u64>,
+    pub(crate) promoted_with: Option<u64>,
 }
 
 /// The time and the place at which a member has begun to serve its history.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct FirstServed {
-    pub at_ms: u64,
-    pub peer_urls: Vec<String>,
+    pub(crate) at_ms: u64,
+    pub(crate) peer_urls: Vec<String>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -83,17 +83,17 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl History {
     /// Reads the file. The member can run without it, so a damaged one counts as missing.
-    pub fn load(layout: &Layout) -> Result<Option<History>> {
+    pub(crate) fn load(layout: &Layout) -> Result<Option<History>> {
         Ok(load(&layout.history())?.flatten())
     }
 
-    pub fn store(&self, disk: &Disk, layout: &Layout) -> Result<()> {
+    pub(crate) fn store(&self, disk: &Disk, layout: &Layout) -> Result<()> {
         store(disk, &layout.history(), self)
     }
 
     /// Returns whether an earlier start has already acted on this `--force-new-cluster` or request. It is then not a new
     /// decision of an operator, and must not prevail over other histories.
-    pub fn has_old_force_flag(&self, settings: &Settings) -> bool {
+    pub(crate) fn has_old_force_flag(&self, settings: &Settings) -> bool {
         match settings.force_request {
             None => settings.force_new_cluster && self.had_force_flag,
             Some(ForceRequest::New) => false,
@@ -103,7 +103,7 @@ impl History {
 
     /// Returns whether a forced recovery has begun here, and its entries may not be in the log yet. No client has seen its
     /// result, so it can be repeated.
-    pub fn has_unfinished_force(&self) -> bool {
+    pub(crate) fn has_unfinished_force(&self) -> bool {
         self.origin == Origin::Forced && !self.has_served && self.promoted.is_none()
     }
 }

@@ -21,7 +21,7 @@ pub(crate) struct Gate {
 
 impl Gate {
     /// Returns whether a request may pass. Earlier versions send no process number, and pass until they prove foreign.
-    pub fn admits(&self, member: u64, process: Option<u64>) -> bool {
+    pub(crate) fn admits(&self, member: u64, process: Option<u64>) -> bool {
         match process {
             Some(process) => self.admitted.read().contains(&(member, process)),
             None => !self.denies(member),
@@ -29,11 +29,11 @@ impl Gate {
     }
 
     /// Returns whether messages of a member must be dropped, even on a connection that was admitted.
-    pub fn denies(&self, member: u64) -> bool {
+    pub(crate) fn denies(&self, member: u64) -> bool {
         self.has_denied.load(Ordering::Acquire) && self.denied.read().contains(&member)
     }
 
-    pub fn admit(&self, member: u64, process: Option<u64>) {
+    pub(crate) fn admit(&self, member: u64, process: Option<u64>) {
         if let Some(process) = process {
             let mut admitted = self.admitted.write();
             admitted.retain(|known| *known != (member, process));
@@ -48,7 +48,7 @@ impl Gate {
     }
 
     /// Rejects a process. A stray copy that only calls does not affect the real member with its ID.
-    pub fn reject(&self, member: u64, process: Option<u64>, is_at_its_address: bool) {
+    pub(crate) fn reject(&self, member: u64, process: Option<u64>, is_at_its_address: bool) {
         let was_admitted = process.is_some() && self.admits(member, process);
         self.admitted
             .write()

@@ -12,7 +12,7 @@ pub(crate) fn keep_command(layout: &Layout) -> String {
 
 impl Conflict {
     /// Returns the message for the operator.
-    pub fn explain(&self, own: &Profile, layout: &Layout) -> String {
+    pub(crate) fn explain(&self, own: &Profile, layout: &Layout) -> String {
         let (member, dir) = (own.record().member, layout.data_dir().display());
         let keep = format!(
             "run {} and start again, which stops the other side",

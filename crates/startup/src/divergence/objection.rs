@@ -25,7 +25,7 @@ pub(crate) enum Objection {
 
 impl Objection {
     /// Returns the time for which the objection holds after the last contact.
-    pub fn lifetime(self) -> Duration {
+    pub(crate) fn lifetime(self) -> Duration {
         match self {
             Objection::None => Duration::ZERO,
             Objection::Passing => PASSING_LIFETIME,
@@ -36,12 +36,12 @@ impl Objection {
 
 /// The cluster that the flags of an empty member describe.
 pub(crate) struct Founders<'a> {
-    pub cluster: u64,
+    pub(crate) cluster: u64,
     /// An empty name stands for any.
-    pub members: &'a [Member],
-    pub token: Option<u32>,
+    pub(crate) members: &'a [Member],
+    pub(crate) token: Option<u32>,
     /// The peer URLs of the empty member.
-    pub own: &'a [String],
+    pub(crate) own: &'a [String],
 }
 
 /// Returns the number by which members compare their `--initial-cluster-token`.
@@ -50,7 +50,7 @@ pub(crate) fn token_digest(token: &str) -> u32 {
 }
 
 impl Founders<'_> {
-    pub fn objection_of(&self, other: &Profile) -> Objection {
+    pub(crate) fn objection_of(&self, other: &Profile) -> Objection {
         let entry = other.member_at(self.own);
         let has_founder = |members: &[Member]| members.iter().any(|member| self.names(member));
         let is_own_cluster = other.record().cluster == self.cluster
@@ -67,7 +67,7 @@ impl Founders<'_> {
     }
 
     /// Returns whether a member has the same token, or does not report its own.
-    pub fn shares_token(&self, other: &Profile) -> bool {
+    pub(crate) fn shares_token(&self, other: &Profile) -> bool {
         let token = other.details.as_ref().and_then(|details| details.token);
         token.is_none() || token == self.token
     }

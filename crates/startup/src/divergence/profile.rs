@@ -51,47 +51,47 @@ pub struct Profile {
 #[serde(default)]
 pub(crate) struct Details {
     /// Random number of the process.
-    pub process: u64,
+    pub(crate) process: u64,
     /// The peer URLs that it advertises.
-    pub peer_urls: Vec<String>,
-    pub origin: Origin,
-    pub has_served: bool,
-    pub has_leader: bool,
-    pub lineage: Lineage,
+    pub(crate) peer_urls: Vec<String>,
+    pub(crate) origin: Origin,
+    pub(crate) has_served: bool,
+    pub(crate) has_leader: bool,
+    pub(crate) lineage: Lineage,
     /// IDs of the members that its cluster has removed.
-    pub removed: BTreeSet<u64>,
+    pub(crate) removed: BTreeSet<u64>,
     /// The members that it has removed with `--force-new-cluster`, and whose addresses no member has taken since.
-    pub former: Vec<Member>,
+    pub(crate) former: Vec<Member>,
     /// The replicas that continue in its founding, if that began with the promotion of a standby.
-    pub promoted: Option<BTreeSet<u64>>,
+    pub(crate) promoted: Option<BTreeSet<u64>>,
     /// `None` for a version that sends none of the following fields.
-    pub descent: Option<Descent>,
+    pub(crate) descent: Option<Descent>,
     /// Time since it has first served this history.
-    pub age_ms: Option<u64>,
+    pub(crate) age_ms: Option<u64>,
     /// Whether it has advertised other peer URLs then.
-    pub has_moved: bool,
+    pub(crate) has_moved: bool,
     /// Digest of the `--initial-cluster-token` with which it has last had a quorum, or else of its present one.
-    pub token: Option<u32>,
-    pub auth_revision: u64,
+    pub(crate) token: Option<u32>,
+    pub(crate) auth_revision: u64,
     /// Its findings about the processes with another history at the addresses of its members.
-    pub findings: BTreeMap<u64, Finding>,
+    pub(crate) findings: BTreeMap<u64, Finding>,
     /// The members that have never run, as it has observed since it last had a leader.
-    pub unused: BTreeSet<u64>,
+    pub(crate) unused: BTreeSet<u64>,
     /// The members to which it is connected, at their listed addresses.
-    pub present: BTreeSet<u64>,
-    pub choices: Choices,
+    pub(crate) present: BTreeSet<u64>,
+    pub(crate) choices: Choices,
     /// `None` until its store is open.
-    pub usage: Option<Usage>,
+    pub(crate) usage: Option<Usage>,
 }
 
 /// The figures that help an operator to choose between two histories.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Usage {
-    pub revision: i64,
+    pub(crate) revision: i64,
     /// Time since the revision has changed, if this process has seen that.
-    pub write_age_ms: Option<u64>,
-    pub clients: u64,
+    pub(crate) write_age_ms: Option<u64>,
+    pub(crate) clients: u64,
 }
 
 /// The fields that follow those of the status in its JSON object.

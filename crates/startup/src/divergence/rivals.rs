@@ -54,13 +54,13 @@ pub struct Side {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Kept {
     history: HistoryId,
-    pub choices: Choices,
+    pub(crate) choices: Choices,
     /// The peer URLs of the dropped members. Some of them share no address with this cluster, and must be called.
-    pub urls: Vec<String>,
-    pub at_ms: u64,
+    pub(crate) urls: Vec<String>,
+    pub(crate) at_ms: u64,
     /// Whether the member has yet to raise the revision above those that clients have seen on the other side.
     #[serde(default)]
-    pub awaits_raise: bool,
+    pub(crate) awaits_raise: bool,
 }
 
 /// The record of a member that has yielded to another history. Without it, the member would serve again whenever it
@@ -68,27 +68,27 @@ pub(crate) struct Kept {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Superseded {
     /// Number of the data directory; `None` if the file is damaged.
-    pub directory: Option<u64>,
+    pub(crate) directory: Option<u64>,
     /// Peer URLs at which the other history has responded.
-    pub urls: Vec<String>,
+    pub(crate) urls: Vec<String>,
     /// Missing in the file of an earlier version.
-    pub rivals: Option<Rivals>,
+    pub(crate) rivals: Option<Rivals>,
 }
 
 impl Superseded {
-    pub fn load(layout: &Layout) -> files::Result<Option<Superseded>> {
+    pub(crate) fn load(layout: &Layout) -> files::Result<Option<Superseded>> {
         Ok(load(&layout.superseded())?.map(Option::unwrap_or_default))
     }
 }
 
 impl Kept {
     /// Reads the choice for the history with this record.
-    pub fn load(layout: &Layout, record: &Record) -> files::Result<Option<Kept>> {
+    pub(crate) fn load(layout: &Layout, record: &Record) -> files::Result<Option<Kept>> {
         let kept: Option<Kept> = load(&layout.kept())?.flatten();
         Ok(kept.filter(|kept| kept.history == HistoryId::of(record)))
     }
 
-    pub fn store(&self, disk: &Disk, layout: &Layout) -> files::Result<()> {
+    pub(crate) fn store(&self, disk: &Disk, layout: &Layout) -> files::Result<()> {
         let (path, owner) = (layout.kept(), layout.member.metadata().at(&layout.member)?);
         let text = file::encode(self).at(&path)?;
         let unfinished = disk.write_unfinished(&path, |out| {

@@ -17,14 +17,14 @@ const PAUSE_MAX_MS: u64 = 2000;
 /// The times of day, in milliseconds, between which another member has made its profile.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RoundTrip {
-    pub sent: u64,
-    pub received: u64,
+    pub(crate) sent: u64,
+    pub(crate) received: u64,
 }
 
 /// The observations of a running member.
 #[derive(Default)]
 pub(crate) struct Witness {
-    pub absences: Absences,
+    pub(crate) absences: Absences,
     now: u64,
     /// The processes with another history after whose response a quorum has confirmed a read, with the time.
     confirmed: BTreeMap<u64, u64>,
@@ -33,7 +33,7 @@ pub(crate) struct Witness {
 }
 
 impl Witness {
-    pub fn new(absences: Absences) -> Witness {
+    pub(crate) fn new(absences: Absences) -> Witness {
         Witness {
             absences,
             ..Witness::default()
@@ -41,12 +41,12 @@ impl Witness {
     }
 
     /// Returns the time of day of the last observation, in milliseconds.
-    pub fn now(&self) -> u64 {
+    pub(crate) fn now(&self) -> u64 {
         self.now
     }
 
     #[seeded_bug(AuthorityBug::UnwatchedAddressUnused, now.abs_diff(*at) <= PAUSE_MAX_MS => true)]
-    pub fn observe(&mut self, now: u64, own: &Profile, is_connected: &dyn Fn(MemberId) -> bool) {
+    pub(crate) fn observe(&mut self, now: u64, own: &Profile, is_connected: &dyn Fn(MemberId) -> bool) {
         self.now = now;
         let peers = own.peers().map(|member| (member, is_connected(member.id)));
         self.absences.observe(now, own.has_leader(), peers);
@@ -61,22 +61,22 @@ impl Witness {
     }
 
     /// Handles a read barrier that began after the response of this process. A member alone can name a leader that is gone.
-    pub fn on_quorum(&mut self, process: u64) {
+    pub(crate) fn on_quorum(&mut self, process: u64) {
         self.confirmed.insert(process, self.now);
     }
 
     /// Handles the sign that the machine of a member is reachable, and runs no process with data.
-    pub fn on_vacancy(&mut self, member: MemberId) {
+    pub(crate) fn on_vacancy(&mut self, member: MemberId) {
         self.unused.entry(member.0).and_modify(|at| *at = self.now);
     }
 
     /// Returns the members that have never run.
-    pub fn unused(&self) -> BTreeSet<u64> {
+    pub(crate) fn unused(&self) -> BTreeSet<u64> {
         self.unused.keys().copied().collect()
     }
 
     /// Returns the finding about a process as other members may rely on it.
-    pub fn attest(&self, process: u64, finding: Finding) -> Finding {
+    pub(crate) fn attest(&self, process: u64, finding: Finding) -> Finding {
         match finding {
             Finding::KeptWorking if !self.confirmed.contains_key(&process) => Finding::Unknown,
             finding => finding,

@@ -22,19 +22,16 @@ pub fn identify(dir: &Path) -> Option<String> {
 }
 
 /// Returns the directory for the files of an added engine, in the store or checkpoint `dir`.
-#[doc(hidden)]
 pub fn subdirectory(dir: &Path, engine: &str) -> PathBuf {
     dir.join(format!("{PREFIX}{engine}"))
 }
 
 /// Returns the directory that has the engine's own files, in the store or checkpoint `dir`.
-#[doc(hidden)]
 pub fn engine_files(dir: &Path) -> PathBuf {
     added_engine(dir).map_or_else(|| dir.to_owned(), |engine| subdirectory(dir, &engine))
 }
 
 /// Returns whether a program may add an engine with this name.
-#[doc(hidden)]
 pub fn is_valid_name(name: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     name.len() <= 32 && name.starts_with(|c: char| c.is_ascii_lowercase()) && name.chars().all(is_allowed)

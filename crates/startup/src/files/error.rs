@@ -26,7 +26,6 @@ pub enum Error {
     #[error("{0}")]
     Failed(String),
     /// Like `Failed`, with a cause that has a remedy.
-    #[doc(hidden)]
     #[error("{0}")]
     Fault(Fault),
 }

@@ -9,12 +9,12 @@ use support::member_dir;
 /// Paths of a data directory.
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
-    pub member: PathBuf,
-    pub wal: PathBuf,
+    pub(crate) member: PathBuf,
+    pub(crate) wal: PathBuf,
 }
 
 impl Layout {
-    pub fn new(data_dir: &Path, wal_dir: Option<&Path>) -> Layout {
+    pub(crate) fn new(data_dir: &Path, wal_dir: Option<&Path>) -> Layout {
         let member = member_dir::path(data_dir);
         Layout {
             wal: wal_dir.map_or_else(|| member.join(member_dir::WAL), Path::to_owned),
@@ -22,12 +22,12 @@ impl Layout {
         }
     }
 
-    pub fn data_dir(&self) -> &Path {
+    pub(crate) fn data_dir(&self) -> &Path {
         self.member.parent().unwrap_or(&self.member)
     }
 
     /// Returns the data directory as a word of a command that works in any directory.
-    pub fn shell_word(&self) -> String {
+    pub(crate) fn shell_word(&self) -> String {
         let path = std::path::absolute(self.data_dir()).unwrap_or_else(|_| self.data_dir().to_owned());
         let text = path.to_string_lossy();
         match text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) {
@@ -37,97 +37,97 @@ impl Layout {
     }
 
     /// Returns the directory of etcd's database and `.snap` files.
-    pub fn snap(&self) -> PathBuf {
+    pub(crate) fn snap(&self) -> PathBuf {
         self.member.join(member_dir::SNAP)
     }
 
     /// Returns the path of etcd's database, or of the placeholder.
-    pub fn database(&self) -> PathBuf {
+    pub(crate) fn database(&self) -> PathBuf {
         self.member.join(member_dir::DATABASE)
     }
 
     /// Returns the path of the directory that keeps etcd from starting without a database.
-    pub fn marker(&self) -> PathBuf {
+    pub(crate) fn marker(&self) -> PathBuf {
         self.member.join(member_dir::ETCD_OBSTACLE)
     }
 
     /// Returns the name under which etcd's database is kept after the import.
-    pub fn imported_database(&self) -> PathBuf {
+    pub(crate) fn imported_database(&self) -> PathBuf {
         self.member.join(member_dir::IMPORTED_DATABASE)
     }
 
     /// Returns the path of the database that etcd has received with the snapshot at `index`, until it is installed.
-    pub fn received_database(&self, index: u64) -> PathBuf {
+    pub(crate) fn received_database(&self, index: u64) -> PathBuf {
         self.snap().join(format!("{index:016x}.snap.db"))
     }
 
     /// Returns the path of the store: a directory, or a symbolic link to a numbered store.
-    pub fn store(&self) -> PathBuf {
+    pub(crate) fn store(&self) -> PathBuf {
         self.member.join(member_dir::STORE)
     }
 
     /// Returns the path of a store that is being filled.
-    pub fn unfinished_store(&self) -> PathBuf {
+    pub(crate) fn unfinished_store(&self) -> PathBuf {
         self.member.join(member_dir::UNFINISHED_STORE)
     }
 
     /// Returns the path of a store that is being removed.
-    pub fn discarded_store(&self) -> PathBuf {
+    pub(crate) fn discarded_store(&self) -> PathBuf {
         self.member.join(member_dir::DISCARDED_STORE)
     }
 
     /// Returns the path of a store that waits for the decision to start with it.
-    pub fn restored_store(&self) -> PathBuf {
+    pub(crate) fn restored_store(&self) -> PathBuf {
         self.member.join(member_dir::RESTORED_STORE)
     }
 
     /// Returns the directory with the other files of such a restore.
-    pub fn restoring(&self) -> PathBuf {
+    pub(crate) fn restoring(&self) -> PathBuf {
         self.member.join(member_dir::RESTORING)
     }
 
     /// Returns the path of the member's founding.
-    pub fn founding(&self) -> PathBuf {
+    pub(crate) fn founding(&self) -> PathBuf {
         self.member.join(member_dir::FOUNDING)
     }
 
     /// Returns the path of the member's origin, lineage and last known peers.
-    pub fn history(&self) -> PathBuf {
+    pub(crate) fn history(&self) -> PathBuf {
         self.member.join(member_dir::HISTORY)
     }
 
     /// Returns the path of the file that keeps a member from starting after it has yielded to another history.
-    pub fn superseded(&self) -> PathBuf {
+    pub(crate) fn superseded(&self) -> PathBuf {
         self.member.join(member_dir::SUPERSEDED)
     }
 
     /// Returns the path of the request for a new password of `root`.
-    pub fn root_password(&self) -> PathBuf {
+    pub(crate) fn root_password(&self) -> PathBuf {
         self.member.join(member_dir::ROOT_PASSWORD)
     }
 
     /// Returns the path of the times at which other members were absent.
-    pub fn absences(&self) -> PathBuf {
+    pub(crate) fn absences(&self) -> PathBuf {
         self.member.join(member_dir::ABSENCES)
     }
 
     /// Returns the path of the other histories that the member meets.
-    pub fn rivals(&self) -> PathBuf {
+    pub(crate) fn rivals(&self) -> PathBuf {
         self.member.join(member_dir::RIVALS)
     }
 
     /// Returns the path of an operator's choice for the member's history.
-    pub fn kept(&self) -> PathBuf {
+    pub(crate) fn kept(&self) -> PathBuf {
         self.member.join(member_dir::KEPT)
     }
 
     /// Returns the path of a promotion that has begun.
-    pub fn promotion(&self) -> PathBuf {
+    pub(crate) fn promotion(&self) -> PathBuf {
         self.member.join(member_dir::PROMOTION)
     }
 
     /// Returns the path of the request of `quorateutl member force`.
-    pub fn force(&self) -> PathBuf {
+    pub(crate) fn force(&self) -> PathBuf {
         self.member.join(member_dir::FORCE)
     }
 
@@ -137,17 +137,17 @@ impl Layout {
     }
 
     /// Returns the path of the peer URLs at which a member without data has met its cluster.
-    pub fn peers(&self) -> PathBuf {
+    pub(crate) fn peers(&self) -> PathBuf {
         self.member.join(member_dir::PEERS)
     }
 
     /// Returns the path of the state of the last repair.
-    pub fn repair(&self) -> PathBuf {
+    pub(crate) fn repair(&self) -> PathBuf {
         self.member.join(member_dir::REPAIR)
     }
 
     /// Returns the numbered stores, oldest first.
-    pub fn numbered_stores(&self) -> Result<Vec<PathBuf>> {
+    pub(crate) fn numbered_stores(&self) -> Result<Vec<PathBuf>> {
         let entries = match fs::read_dir(&self.member) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries.at(&self.member)?,
@@ -164,7 +164,7 @@ impl Layout {
     }
 
     /// Returns the store that a member would open. It does not exist if the link is broken.
-    pub fn current_store(&self) -> Result<Option<PathBuf>> {
+    pub(crate) fn current_store(&self) -> Result<Option<PathBuf>> {
         let store = self.store();
         match support::links::read_pointer(&store) {
             Ok(Some(target)) => Ok(Some(self.member.join(target))),
@@ -175,7 +175,7 @@ impl Layout {
     }
 
     /// Rejects a log inside a directory that is removed as a whole.
-    pub fn check_wal_dir(&self) -> Result<()> {
+    pub(crate) fn check_wal_dir(&self) -> Result<()> {
         let resolve = |path: &Path| {
             path.canonicalize()
                 .or_else(|_| std::path::absolute(path))

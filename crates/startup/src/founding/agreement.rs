@@ -7,16 +7,16 @@ use support::seeded_bugs::seeded_bug;
 /// The members that take part in the agreement, as one of them sees them.
 pub(crate) struct Agreement<'a> {
     /// Latest records of the other members.
-    pub partners: Vec<&'a Record>,
+    pub(crate) partners: Vec<&'a Record>,
     /// Number of members that a ballot needs.
-    pub quorum: usize,
+    pub(crate) quorum: usize,
     /// Random number of this process, from which it derives the IDs that it proposes.
-    pub random: u128,
+    pub(crate) random: u128,
 }
 
 impl Agreement<'_> {
     /// Begins a ballot that is higher than all known ones.
-    pub fn begin_ballot(&self, own: &mut Record) {
+    pub(crate) fn begin_ballot(&self, own: &mut Record) {
         own.promised = Ballot {
             round: self.highest_ballot(own).round.saturating_add(1),
             directory: own.directory,
@@ -24,7 +24,7 @@ impl Agreement<'_> {
     }
 
     /// Takes all steps that the records allow.
-    pub fn advance(&self, own: &mut Record) {
+    pub(crate) fn advance(&self, own: &mut Record) {
         own.promised = self.highest_ballot(own);
         let has_accepted = own
             .accepted

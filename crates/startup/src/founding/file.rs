@@ -22,7 +22,8 @@ pub fn load(data_dir: &Path) -> io::Result<Option<Record>> {
 }
 
 /// Replaces the record durably. A crash leaves the previous record or this one.
-pub fn save(data_dir: &Path, record: &Record) -> io::Result<()> {
+#[cfg(test)]
+pub(crate) fn save(data_dir: &Path, record: &Record) -> io::Result<()> {
     store(&Disk::default(), &Layout::new(data_dir, None), record).map_err(io::Error::other)
 }
 

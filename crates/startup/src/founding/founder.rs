@@ -84,7 +84,7 @@ impl Founder {
     }
 
     /// Takes note of the applied state.
-    pub fn set_view(&mut self, view: View) {
+    pub(crate) fn set_view(&mut self, view: View) {
         self.own.members = view.members;
         self.own.is_ready = view.is_ready;
         self.own.record.has_history |= view.is_ready;
@@ -170,7 +170,7 @@ impl Founder {
 
     /// Returns whether this member is empty, and founds no cluster because there may be one.
     #[seeded_bug(FoundingBug::OldClusterIgnored, return false)]
-    pub fn is_held_back(&self) -> bool {
+    pub(crate) fn is_held_back(&self) -> bool {
         let objects = |peer: &Status| peer.has_heard || peer.record.stage != Stage::New;
         self.own.record.is_empty()
             && (self.own.has_heard || self.peers.values().any(|(_, peer)| objects(peer)))

@@ -44,4 +44,5 @@ pub use bugs::FoundingBug;
 pub use founder::{Founder, LISTEN_TIME, Quorum, View};
 pub use record::{Ballot, EMPTY_REVISION, FoundingId, Proposal, Record, Stage, Start};
 pub use seeds::{Candidate, SeedBug, Seeds};
-pub use status::{Relation, Status, is_outvoted};
+pub use status::Status;
+pub(crate) use status::{Relation, is_outvoted};

@@ -43,9 +43,9 @@ pub enum Stage {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 pub struct Ballot {
     /// Number of the attempt; 0 before the first.
-    pub round: u64,
+    pub(crate) round: u64,
     /// Directory of the proposer. Its member ID could return without its promises.
-    pub directory: DirectoryId,
+    pub(crate) directory: DirectoryId,
 }
 
 /// An ID that was proposed in a ballot.
@@ -152,7 +152,7 @@ impl Record {
     }
 
     /// Returns whether this member would found a cluster without data.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.stage == Stage::New && self.revision <= EMPTY_REVISION
     }
 

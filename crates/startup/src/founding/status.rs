@@ -9,18 +9,18 @@ use support::seeded_bugs::seeded_bug;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Status {
     /// Its durable state.
-    pub record: Record,
+    pub(crate) record: Record,
     /// The members that it knows, and whether each has published its client URLs.
-    pub members: BTreeMap<u64, bool>,
+    pub(crate) members: BTreeMap<u64, bool>,
     /// Whether it has had a quorum since its start. Otherwise `members` can be far behind.
-    pub is_ready: bool,
+    pub(crate) is_ready: bool,
     /// Whether it is new, and has heard from a member of a previous founding.
-    pub has_heard: bool,
+    pub(crate) has_heard: bool,
 }
 
 /// Relation between the histories of two members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Relation {
+pub(crate) enum Relation {
     /// They belong to one founding, as far as their states show.
     Same,
     /// They belong to different foundings, or one of them has lost its data.
@@ -31,7 +31,7 @@ pub enum Relation {
 
 impl Status {
     /// Returns the status of a member that has not opened its store.
-    pub fn of_record(record: Record) -> Status {
+    pub(crate) fn of_record(record: Record) -> Status {
         Status {
             record,
             members: BTreeMap::new(),
@@ -41,7 +41,7 @@ impl Status {
     }
 
     /// Returns the status that stands for a member that runs etcd or an earlier version.
-    pub fn of_earlier_program(ids: (u64, u64), members: BTreeMap<u64, bool>) -> Status {
+    pub(crate) fn of_earlier_program(ids: (u64, u64), members: BTreeMap<u64, bool>) -> Status {
         Status {
             members,
             ..Status::of_record(Record::at_start(None, ids, Start::Join(None), 0))
@@ -49,7 +49,7 @@ impl Status {
     }
 
     /// Compares two members. The result does not depend on their order.
-    pub fn relation(&self, other: &Status) -> Relation {
+    pub(crate) fn relation(&self, other: &Status) -> Relation {
         let same_if = |is_same| {
             if is_same {
                 Relation::Same
@@ -102,6 +102,6 @@ impl Status {
 
 /// Returns whether a member must stop because `refusing` of its `voters` belong to another founding.
 #[seeded_bug(FoundingBug::MinorityStops, return refusing > 0)]
-pub fn is_outvoted(refusing: usize, voters: usize) -> bool {
+pub(crate) fn is_outvoted(refusing: usize, voters: usize) -> bool {
     refusing > voters / 2
 }

@@ -34,34 +34,34 @@ pub(crate) enum Directory {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Empty {
     /// Whether it has no files of a member at all, so that a backup can be restored into it.
-    pub is_blank: bool,
+    pub(crate) is_blank: bool,
     /// The record of a start that has joined a cluster, but ended before the first entry arrived.
-    pub joined: Option<Box<Record>>,
+    pub(crate) joined: Option<Box<Record>>,
     /// Peer URLs at which earlier starts have met the cluster.
-    pub hints: BTreeSet<String>,
+    pub(crate) hints: BTreeSet<String>,
 }
 
 /// A data directory with a member.
 #[derive(Clone, Debug)]
 pub(crate) struct Stored {
-    pub profile: Profile,
-    pub history: History,
+    pub(crate) profile: Profile,
+    pub(crate) history: History,
     /// Whether an earlier start has stored a history, which is now damaged or missing.
-    pub has_lost_history: bool,
+    pub(crate) has_lost_history: bool,
     /// The other members that etcd knew, if the directory belongs to etcd.
-    pub etcd_peers: Option<Vec<Member>>,
+    pub(crate) etcd_peers: Option<Vec<Member>>,
     /// Whether the log has entries of a leader, in addition to the initial members.
-    pub has_entries: bool,
-    pub last_index: u64,
-    pub last_term: u64,
-    pub promotion: Option<Promotion>,
-    pub superseded: Option<Superseded>,
-    pub absences: Absences,
+    pub(crate) has_entries: bool,
+    pub(crate) last_index: u64,
+    pub(crate) last_term: u64,
+    pub(crate) promotion: Option<Promotion>,
+    pub(crate) superseded: Option<Superseded>,
+    pub(crate) absences: Absences,
 }
 
 impl Stored {
     /// Takes note of the choice that an operator has made in this data directory.
-    pub fn keep(&mut self, kept: Option<Kept>) {
+    pub(crate) fn keep(&mut self, kept: Option<Kept>) {
         if let Some((kept, details)) = kept.zip(self.profile.details.as_mut()) {
             self.history.choices.merge(&kept.choices);
             details.choices.clone_from(&self.history.choices);
@@ -69,7 +69,7 @@ impl Stored {
     }
 
     /// Takes note of the choices that its peers know, and examines the other histories at their addresses.
-    pub fn learn(&mut self, answers: &[(String, Answer)], times: RoundTrip) {
+    pub(crate) fn learn(&mut self, answers: &[(String, Answer)], times: RoundTrip) {
         let (own, mut findings) = (&self.profile, BTreeMap::new());
         // The list of members may come from the flags, so the running member must not get this observation.
         let mut absences = self.absences.clone();
@@ -96,37 +96,37 @@ impl Stored {
 /// The input of [`super::next_step`].
 #[derive(Clone, Debug)]
 pub(crate) struct Facts {
-    pub directory: Directory,
+    pub(crate) directory: Directory,
     /// Time since the peer ports were opened.
-    pub elapsed: Duration,
-    pub initial: Option<Initial>,
+    pub(crate) elapsed: Duration,
+    pub(crate) initial: Option<Initial>,
     /// The responses since the last pause, by peer URL.
-    pub answers: BTreeMap<String, Answer>,
+    pub(crate) answers: BTreeMap<String, Answer>,
     /// Whether the last questions have waited in vain, instead of being refused. The network may still be coming up.
-    pub has_timed_out: bool,
+    pub(crate) has_timed_out: bool,
     /// The members with data that have called, or have responded and list this address, by cluster and member ID.
-    pub callers: BTreeMap<(u64, u64), Call>,
+    pub(crate) callers: BTreeMap<(u64, u64), Call>,
     /// The objections of the clusters that have responded. One that has only called counts as this member's own.
     objections: BTreeMap<u64, Objection>,
     /// The peer URLs of this member as its cluster spells them, once that was checked.
-    pub aliases: Option<Vec<String>>,
-    pub backup_members: Option<Result<Vec<Member>, String>>,
-    pub restored: Option<(NewMember, Restored)>,
+    pub(crate) aliases: Option<Vec<String>>,
+    pub(crate) backup_members: Option<Result<Vec<Member>, String>>,
+    pub(crate) restored: Option<(NewMember, Restored)>,
     /// Time since which other members have restored something else.
-    pub disagrees_since: Option<Duration>,
+    pub(crate) disagrees_since: Option<Duration>,
     /// The ID that the leader at this URL has given to this process.
-    pub admitted: Option<(MemberId, String)>,
+    pub(crate) admitted: Option<(MemberId, String)>,
 }
 
 /// The calls of one member.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
-    pub peer_urls: Vec<String>,
-    pub last: Duration,
+    pub(crate) peer_urls: Vec<String>,
+    pub(crate) last: Duration,
 }
 
 impl Facts {
-    pub fn new(directory: Directory) -> Facts {
+    pub(crate) fn new(directory: Directory) -> Facts {
         Facts {
             directory,
             elapsed: Duration::ZERO,
@@ -144,7 +144,7 @@ impl Facts {
     }
 
     /// Lets time pass, and adds the calls that have arrived.
-    pub fn advance(&mut self, elapsed: Duration, calls: Vec<Caller>, settings: &Settings) {
+    pub(crate) fn advance(&mut self, elapsed: Duration, calls: Vec<Caller>, settings: &Settings) {
         self.elapsed = elapsed;
         for caller in calls {
             if self.add_call(caller) {
@@ -261,7 +261,7 @@ impl Facts {
     }
 
     /// Returns the clusters beside which this member may found its own.
-    pub fn unrelated(&self) -> BTreeSet<u64> {
+    pub(crate) fn unrelated(&self) -> BTreeSet<u64> {
         self.objections
             .keys()
             .copied()
@@ -280,7 +280,7 @@ impl Facts {
     }
 
     /// Returns the members with data that have responded, with their URLs. Those of unrelated clusters are left out.
-    pub fn running(&self) -> impl Iterator<Item = (&String, &Profile)> {
+    pub(crate) fn running(&self) -> impl Iterator<Item = (&String, &Profile)> {
         self.responders()
             .filter(|(_, other)| self.is_related(other.record().cluster))
     }
@@ -304,7 +304,7 @@ impl Facts {
     }
 
     /// Returns whether a founder has restored another state than this member.
-    pub fn is_disputed(&self) -> bool {
+    pub(crate) fn is_disputed(&self) -> bool {
         let Some((founder, restored)) = &self.restored else {
             return false;
         };

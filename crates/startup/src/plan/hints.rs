@@ -9,7 +9,7 @@ use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of a replacement must find.
-    pub enum HintBug {
+    pub(crate) enum HintBug {
         /// The default name and token count as those of another cluster.
         DefaultsNameCluster,
     }

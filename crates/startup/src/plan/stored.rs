@@ -65,7 +65,7 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Ste
 
 impl Stored {
     /// Returns whether an interrupted forced recovery has already stored its founding.
-    pub fn has_forced_founding(&self, settings: &Settings) -> bool {
+    pub(crate) fn has_forced_founding(&self, settings: &Settings) -> bool {
         let founding = self.profile.record().stage.id().map(|id| id.0);
         let has_founding = self
             .history

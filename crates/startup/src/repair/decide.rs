@@ -91,7 +91,7 @@ pub enum Phase {
 
 impl Phase {
     /// Returns the phase after this one has succeeded.
-    pub fn next(self) -> Phase {
+    pub(crate) fn next(self) -> Phase {
         match self {
             Phase::Fetch => Phase::SetAside,
             Phase::SetAside => Phase::AlignLog,
@@ -104,7 +104,7 @@ impl Phase {
 
 /// The change that lets a log continue from a store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Alignment {
+pub(crate) enum Alignment {
     /// None: the log has the store's last entry.
     Keep,
     /// The log begins again after the store, with this state. Its entries are in the store or can never be committed.
@@ -117,7 +117,7 @@ pub enum Alignment {
 #[seeded_bug(RepairBug::OldStoreAccepted, if index < log.marker.index { return Alignment::Keep })]
 #[seeded_bug(RepairBug::LogAlwaysReset, term_in_log == Some(term) => _ && index <= log.marker.index)]
 #[seeded_bug(RepairBug::VoteForgotten, state.term >= term => false)]
-pub fn align(log: &Recovered, state: HardState, (index, term): (u64, u64)) -> Alignment {
+pub(crate) fn align(log: &Recovered, state: HardState, (index, term): (u64, u64)) -> Alignment {
     let term_in_log = match index.checked_sub(log.marker.index) {
         None => return Alignment::Impossible("it ends before this member's log begins"),
         Some(0) => Some(log.marker.term),
@@ -138,7 +138,7 @@ pub fn align(log: &Recovered, state: HardState, (index, term): (u64, u64)) -> Al
 }
 
 /// Returns the state of a log that replaces a corrupt one. The vote for `member` itself stands for the forgotten one.
-pub fn state_after_loss(member: u64, (index, term): (u64, u64)) -> HardState {
+pub(crate) fn state_after_loss(member: u64, (index, term): (u64, u64)) -> HardState {
     HardState {
         term,
         vote: member,

@@ -15,7 +15,6 @@ pub enum Error {
     #[error("{0}")]
     Local(String),
     /// Like `Local`, with a cause that has a remedy.
-    #[doc(hidden)]
     #[error("{0}")]
     Fault(Fault),
 }

@@ -1,26 +1,15 @@
 //! The files of a stopped member, and all changes of them.
 
-use crate::files::disk::Step;
 use crate::files::{Disk, Layout, json};
 use crate::repair::error::At;
 use crate::repair::{Record, RepairBug, Result};
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use support::member_dir;
 use support::seeded_bugs::seeded_bug;
 
 pub use crate::data_dir::StoreOpener;
-
-/// An operation in the directory `member` that has just been carried out.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Change {
-    /// A name has changed. That may not survive a crash.
-    Changed,
-    /// All names are durable.
-    Synced,
-}
 
 /// The files of a stopped member.
 #[derive(Clone)]
@@ -52,19 +41,6 @@ impl MemberFiles {
     /// Sets the length of new segments of the log.
     pub fn with_segment_bytes(mut self, bytes: u64) -> MemberFiles {
         self.log_options.segment_bytes = bytes;
-        self
-    }
-
-    /// Calls `observer` after each operation, so that tests can crash there. Its error counts as that of the operation.
-    pub fn observed(
-        mut self,
-        observer: impl Fn(Change) -> io::Result<()> + Send + Sync + 'static,
-    ) -> MemberFiles {
-        let member = self.layout.member.clone();
-        self.disk = Disk::observed(move |step| match step {
-            Step::Synced(path) if path == member => observer(Change::Synced),
-            Step::Synced(_) | Step::Changed => observer(Change::Changed),
-        });
         self
     }
 

@@ -78,7 +78,7 @@ impl Repair {
     }
 
     /// Returns the state.
-    pub fn record(&self) -> &Record {
+    pub(crate) fn record(&self) -> &Record {
         &self.record
     }
 

@@ -65,7 +65,7 @@ impl Record {
     }
 
     /// Returns the beginning of the names of the files that the repair sets aside.
-    pub fn prefix(&self) -> String {
+    pub(crate) fn prefix(&self) -> String {
         format!("{}{}.", member_dir::DAMAGED_PREFIX, self.number)
     }
 }

@@ -13,7 +13,7 @@ use support::seeded_bugs::seeded_bug;
 use wal::{Metadata, SnapshotMarker, Wal};
 
 /// A readable log that ends before the intact store of the same history.
-pub struct ShortLog {
+pub(crate) struct ShortLog {
     files: MemberFiles,
     member: u64,
     /// Position of the store.
@@ -23,7 +23,7 @@ pub struct ShortLog {
 
 impl ShortLog {
     /// Reads the files of a stopped member. Returns `None` if they are intact, or have any other damage.
-    pub fn find(files: &MemberFiles) -> Result<Option<ShortLog>> {
+    pub(crate) fn find(files: &MemberFiles) -> Result<Option<ShortLog>> {
         let store = files.layout.current_store()?.filter(|store| store.is_dir());
         let Some(store) = store else { return Ok(None) };
         let (Ok(log), Ok(applied)) = (read_log(files)?, read_store(files, &store, false)) else {
@@ -64,7 +64,7 @@ impl ShortLog {
 
     /// Begins the log again after the store. The loss is durable first, so a crash cannot hide it.
     #[seeded_bug(ShortLogBug::LossForgotten, !is_end_known => false)]
-    pub fn continue_from_store(self) -> Result<()> {
+    pub(crate) fn continue_from_store(self) -> Result<()> {
         let ShortLog {
             files,
             member,

@@ -21,7 +21,7 @@ const ANCESTORS_MAX: usize = 16;
 
 /// A log with records.
 pub(crate) struct Logged {
-    pub identity: Identity,
+    pub(crate) identity: Identity,
     /// Whether it has entries of a leader. The initial members are added in term 1, before the first election.
     has_entries: bool,
     pub(super) last_index: u64,

@@ -40,9 +40,9 @@ pub(super) fn quorum(settings: &Settings) -> Quorum {
 
 /// The other members in the settings of a member that may have bootstrapped alone.
 pub(super) struct ListedOthers {
-    pub urls: Vec<String>,
+    pub(crate) urls: Vec<String>,
     /// Whether it began empty, and the settings describe a new cluster instead of one that grows.
-    pub is_contradiction: bool,
+    pub(crate) is_contradiction: bool,
 }
 
 impl ListedOthers {

@@ -23,12 +23,12 @@ pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The state of the guard from which requests are sent.
 pub(super) struct Round {
-    pub own: Profile,
+    pub(crate) own: Profile,
     /// Number of the changes of the profile that peers get at once.
-    pub version: u64,
-    pub targets: Vec<Target>,
-    pub time_of_day: u64,
-    pub has_rivals: bool,
+    pub(crate) version: u64,
+    pub(crate) targets: Vec<Target>,
+    pub(crate) time_of_day: u64,
+    pub(crate) has_rivals: bool,
 }
 
 /// The last request to a member.

@@ -23,7 +23,7 @@ pub(super) struct Reports {
 }
 
 impl Reports {
-    pub fn new(absences: Absences) -> Reports {
+    pub(crate) fn new(absences: Absences) -> Reports {
         Reports {
             problem: Mutex::default(),
             kept: Notify::new(),
@@ -33,7 +33,7 @@ impl Reports {
     }
 
     /// Passes on what has changed. Returns whether there are other histories.
-    pub fn publish(&self, guard: &Guard, node: &dyn Node) -> bool {
+    pub(crate) fn publish(&self, guard: &Guard, node: &dyn Node) -> bool {
         if guard.absences().is_ahead_of(&self.absences.1.borrow()) {
             self.absences.0.send_replace(guard.absences().clone());
         }

@@ -13,7 +13,6 @@ use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of logins in a cluster must find.
-    #[doc(hidden)]
     #[non_exhaustive]
     pub enum AccountBug {
         /// A new user inherits the streams of a deleted one with the same name.
@@ -130,7 +129,6 @@ impl AuthSnapshot {
     }
 
     /// Returns whether the principal's user still exists, as opposed to another one with the same name.
-    #[doc(hidden)]
     #[seeded_bug(AccountBug::NameIdentifiesUser, self.history.account(principal.user).exists_since => 0)]
     pub fn has_same_user(&self, principal: Principal<'_>) -> bool {
         self.users.contains_key(principal.user)
@@ -138,7 +136,6 @@ impl AuthSnapshot {
     }
 
     /// Returns whether credentials that were valid at the principal's revision are known to be valid now.
-    #[doc(hidden)]
     #[seeded_bug(AccountBug::PasswordChangeIgnored, account.same_password_since => account.exists_since)]
     pub fn has_same_credentials(&self, principal: Principal<'_>) -> bool {
         let account = self.history.account(principal.user);
@@ -147,7 +144,6 @@ impl AuthSnapshot {
     }
 
     /// Brings a principal up to the current revision, if its credentials are still valid.
-    #[doc(hidden)]
     #[inline]
     pub fn refresh<'a>(&self, mut principal: Principal<'a>) -> Principal<'a> {
         if (1..self.revision).contains(&principal.revision) && self.has_same_credentials(principal) {

@@ -155,7 +155,7 @@ impl AuthSnapshot {
     }
 
     /// Like [`AuthSnapshot::authorize`], for a range that is read without the log.
-    pub fn authorize_range(
+    pub(crate) fn authorize_range(
         &self,
         principal: Principal<'_>,
         request: &pb::RangeRequest,

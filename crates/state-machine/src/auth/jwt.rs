@@ -111,7 +111,7 @@ impl Method {
 
 impl Jwt {
     /// Parses the options of `--auth-token=jwt,…`. Ignores unknown ones, as etcd does.
-    pub fn open(options: &[(&str, &str)]) -> Result<Jwt, Error> {
+    pub(crate) fn open(options: &[(&str, &str)]) -> Result<Jwt, Error> {
         let bad = |reason: &str| Error::BadOptions(reason.to_owned());
         let get = |name: &str| {
             let found = options
@@ -142,7 +142,7 @@ impl Jwt {
     }
 
     /// Returns the user of a token with a valid signature that has not expired.
-    pub fn identify(&self, token: &str, unix_seconds: u64) -> Result<Identity, Rejection> {
+    pub(crate) fn identify(&self, token: &str, unix_seconds: u64) -> Result<Identity, Rejection> {
         self.claims(token, unix_seconds)
             .map(|(identity, _)| identity)
             .ok_or(Rejection::InvalidAuthToken)
@@ -205,7 +205,7 @@ impl Jwt {
         Some((identity, stamp.map(str::to_owned)))
     }
 
-    pub fn sign(
+    pub(crate) fn sign(
         &self,
         user: &str,
         revision: u64,
@@ -243,7 +243,7 @@ impl Jwt {
     }
 
     /// Returns the lifetime of new tokens. Fails on a member that only verifies them.
-    pub fn ttl_of_new_tokens(&self) -> Result<Duration, Rejection> {
+    pub(crate) fn ttl_of_new_tokens(&self) -> Result<Duration, Rejection> {
         match self.key {
             Key::Pair { private: None, .. } => Err(Rejection::TokenVerifyOnly),
             _ => Ok(self.ttl),

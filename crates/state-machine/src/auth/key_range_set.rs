@@ -12,26 +12,26 @@ pub(crate) struct KeyRangeSet {
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Interval {
-    pub start: Bytes,
+    pub(crate) start: Bytes,
     /// Exclusive end; `None` if unbounded.
-    pub end: Option<Bytes>,
+    pub(crate) end: Option<Bytes>,
 }
 
 impl Interval {
     /// Returns whether the end is after `key`.
-    pub fn ends_after(&self, key: &[u8]) -> bool {
+    pub(crate) fn ends_after(&self, key: &[u8]) -> bool {
         self.end.as_ref().is_none_or(|end| key < &end[..])
     }
 
     /// Orders by start, then by end.
-    pub fn sorts_before(&self, other: &Interval) -> bool {
+    pub(crate) fn sorts_before(&self, other: &Interval) -> bool {
         self.start < other.start || (self.start == other.start && is_later(&other.end, &self.end))
     }
 }
 
 impl KeyRangeSet {
     /// Creates the set of all keys in the ranges.
-    pub fn new(ranges: impl IntoIterator<Item = KeyRange>) -> KeyRangeSet {
+    pub(crate) fn new(ranges: impl IntoIterator<Item = KeyRange>) -> KeyRangeSet {
         let mut pieces: Vec<Interval> = ranges
             .into_iter()
             .filter(|range| !range.is_empty())
@@ -53,7 +53,7 @@ impl KeyRangeSet {
     }
 
     /// Returns the parts of a range that are in the set, in order.
-    pub fn intersect(&self, range: &KeyRange) -> Vec<KeyRange> {
+    pub(crate) fn intersect(&self, range: &KeyRange) -> Vec<KeyRange> {
         if let KeyRange::Single(key) = range {
             return self.contains(key).then(|| range.clone()).into_iter().collect();
         }
@@ -72,7 +72,7 @@ impl KeyRangeSet {
     }
 
     /// Returns whether a key is in the set.
-    pub fn contains(&self, key: &[u8]) -> bool {
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
         self.at(key).is_some()
     }
 

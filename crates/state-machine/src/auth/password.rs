@@ -9,7 +9,7 @@ use model::Rejection;
 pub const COST_DEFAULT: u32 = 10;
 
 /// Valid bcrypt costs; each step doubles the time.
-pub const COSTS: std::ops::RangeInclusive<u32> = 4..=31;
+pub(crate) const COSTS: std::ops::RangeInclusive<u32> = 4..=31;
 
 /// Maximum password length in bytes; bcrypt ignores the rest.
 const LEN_MAX: usize = 72;

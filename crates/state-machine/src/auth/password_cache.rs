@@ -15,7 +15,6 @@ const USERS_DEFAULT: usize = 10_000;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of logins must find.
-    #[doc(hidden)]
     #[non_exhaustive]
     pub enum PasswordCacheBug {
         /// A check that ends after a password change brings the old password back.
@@ -27,13 +26,11 @@ support::seeded_bugs::declare! {
 
 /// A keyed hash of a user name, that user's stored hash, and a password. It stops matching as soon as the stored hash
 /// changes. The key is secret, so the time that a comparison takes reveals nothing about a password.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Fingerprint([u8; 32]);
 
 /// The last verified password of each recently active user. A lookup tests a guess almost for free, so the caller must
 /// make every miss pay for a real check.
-#[doc(hidden)]
 pub struct PasswordCache {
     /// `None` if the system had no random numbers, which turns the cache off.
     key: Option<hmac::Key>,

@@ -33,7 +33,7 @@ struct Node {
 }
 
 impl PermissionTree {
-    pub fn new(intervals: impl IntoIterator<Item = Interval>) -> PermissionTree {
+    pub(crate) fn new(intervals: impl IntoIterator<Item = Interval>) -> PermissionTree {
         let mut tree = PermissionTree::default();
         for interval in intervals {
             tree.insert(interval);
@@ -42,7 +42,7 @@ impl PermissionTree {
     }
 
     /// Returns whether etcd allows the range from `start` to `end`, where `end` is not after `start`.
-    pub fn allows_inverted(&self, start: &[u8], end: &[u8]) -> bool {
+    pub(crate) fn allows_inverted(&self, start: &[u8], end: &[u8]) -> bool {
         !self.nodes.is_empty() && self.search(self.root, start, end)
     }
 

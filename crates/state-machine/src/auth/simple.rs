@@ -112,7 +112,7 @@ impl Table {
 }
 
 impl SimpleTokens {
-    pub fn new(ttl: Duration) -> SimpleTokens {
+    pub(crate) fn new(ttl: Duration) -> SimpleTokens {
         SimpleTokens {
             ttl,
             table: RwLock::default(),
@@ -120,11 +120,11 @@ impl SimpleTokens {
         }
     }
 
-    pub fn ttl(&self) -> Duration {
+    pub(crate) fn ttl(&self) -> Duration {
         self.ttl
     }
 
-    pub fn assign(&self, user: &str, prefix: &str, index: LogIndex) -> String {
+    pub(crate) fn assign(&self, user: &str, prefix: &str, index: LogIndex) -> String {
         // A member configured for other tokens sends no random prefix: such a token could be guessed.
         if prefix.len() >= PREFIX_LEN {
             let token = Token::new(user, digest_of(prefix), UNSET);
@@ -133,7 +133,7 @@ impl SimpleTokens {
         format!("{prefix}.{index}")
     }
 
-    pub fn identify(&self, token: &str, now: Duration, revision: u64) -> Result<Identity, Rejection> {
+    pub(crate) fn identify(&self, token: &str, now: Duration, revision: u64) -> Result<Identity, Rejection> {
         let table = self.table.read();
         let (_, found) = table.find(token).ok_or(Rejection::InvalidAuthToken)?;
         let now = millis(now);
@@ -148,7 +148,7 @@ impl SimpleTokens {
     }
 
     /// Returns whether the token is a known one that names its own entry.
-    pub fn names_own_entry(&self, token: &str) -> bool {
+    pub(crate) fn names_own_entry(&self, token: &str) -> bool {
         let table = self.table.read();
         table
             .find(token)
@@ -180,7 +180,7 @@ impl SimpleTokens {
         }
     }
 
-    pub fn remove_expired(&self, now: Duration) {
+    pub(crate) fn remove_expired(&self, now: Duration) {
         let now = millis(now);
         let deadline = self.deadline(now);
         let any_expired = {
@@ -213,13 +213,13 @@ impl SimpleTokens {
     }
 
     /// `revision` is the auth revision after the change that revokes the tokens.
-    pub fn invalidate_user(&self, user: &str, revision: u64) {
+    pub(crate) fn invalidate_user(&self, user: &str, revision: u64) {
         let mut table = self.table.write();
         table.tokens.retain(|_, token| &*token.user != user);
         table.knowledge.revoke_user(user, revision);
     }
 
-    pub fn invalidate_all(&self, revision: u64) {
+    pub(crate) fn invalidate_all(&self, revision: u64) {
         let mut table = self.table.write();
         table.tokens.clear();
         table.knowledge.revoke_all(revision);

@@ -48,13 +48,13 @@ pub struct AuthSnapshot {
 /// A user and the permissions of its roles.
 #[derive(PartialEq)]
 pub(crate) struct UserPermissions {
-    pub user: User,
+    pub(crate) user: User,
     is_root: bool,
     roles: Roles,
 }
 
 impl UserPermissions {
-    pub fn new(user: User, roles: &BTreeMap<String, Arc<RolePermissions>>) -> UserPermissions {
+    pub(crate) fn new(user: User, roles: &BTreeMap<String, Arc<RolePermissions>>) -> UserPermissions {
         UserPermissions {
             is_root: user.roles.iter().any(|role| role == ROOT),
             roles: user
@@ -67,7 +67,7 @@ impl UserPermissions {
         }
     }
 
-    pub fn has_no_password(&self) -> bool {
+    pub(crate) fn has_no_password(&self) -> bool {
         self.user.options.is_some_and(|options| options.no_password)
     }
 
@@ -141,7 +141,6 @@ impl AuthSnapshot {
     }
 
     /// Returns the approximate memory for the list in the response to a request; 0 if it has none.
-    #[doc(hidden)]
     pub fn response_bytes(&self, request: &Request) -> usize {
         let name_bytes = |name: &String| 2 * (size_of::<String>() + name.len());
         match request {

@@ -33,7 +33,13 @@ struct Grant {
 }
 
 impl StatusTokens {
-    pub fn issue(&self, identity: Identity, lifetime: Lifetime, random: u128, now: Duration) -> String {
+    pub(crate) fn issue(
+        &self,
+        identity: Identity,
+        lifetime: Lifetime,
+        random: u128,
+        now: Duration,
+    ) -> String {
         let mut grants = self.0.lock();
         grants.retain(|_, grant| grant.deadline > now);
         let own = grants
@@ -56,7 +62,7 @@ impl StatusTokens {
     }
 
     /// Returns the user of a token. `is_valid` tells whether its login still counts.
-    pub fn identify(
+    pub(crate) fn identify(
         &self,
         token: &str,
         now: Duration,
@@ -72,7 +78,7 @@ impl StatusTokens {
         Ok(grant.identity.clone())
     }
 
-    pub fn invalidate_all(&self) {
+    pub(crate) fn invalidate_all(&self) {
         self.0.lock().clear();
     }
 }

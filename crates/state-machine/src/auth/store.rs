@@ -66,7 +66,6 @@ impl AuthStore {
 
     /// Invalidates the credentials that the commands between this state and `newer` would have ended. Call when a snapshot
     /// takes the place of these commands.
-    #[doc(hidden)]
     pub fn skip_to(&self, newer: &AuthSnapshot) {
         self.tokens.passwords().clear();
         if let Some(tokens) = self.tokens.simple() {
@@ -87,7 +86,6 @@ impl AuthStore {
     }
 
     /// Replaces this state with a `newer` one from a snapshot.
-    #[doc(hidden)]
     pub fn restore(&mut self, mut newer: AuthStore) {
         self.skip_to(&newer.snapshot);
         newer.snapshot_mut().continue_history(&self.snapshot);

@@ -18,7 +18,6 @@ pub struct Tokens {
 }
 
 /// Keeps a simple token from expiring until it is dropped. The token can still be revoked.
-#[doc(hidden)]
 pub struct TokenHold {
     tokens: Arc<Tokens>,
     token: String,

@@ -90,11 +90,11 @@ mod hex {
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    pub fn serialize<S: Serializer>(id: &Option<u128>, out: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(id: &Option<u128>, out: S) -> Result<S::Ok, S::Error> {
         id.map(|id| format!("{id:032x}")).serialize(out)
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u128>, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u128>, D::Error> {
         let parse = |text: String| u128::from_str_radix(&text, 16).map_err(D::Error::custom);
         Option::<String>::deserialize(input)?.map(parse).transpose()
     }

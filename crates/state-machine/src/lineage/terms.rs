@@ -16,13 +16,13 @@ pub struct Terms(pub(crate) Vec<Span>);
 /// Consecutive entries of one term. The term can have further entries after them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Span {
-    pub term: u64,
-    pub first: u64,
-    pub last: u64,
+    pub(crate) term: u64,
+    pub(crate) first: u64,
+    pub(crate) last: u64,
     /// Whether `first` is the first entry of the term.
-    pub is_whole: bool,
+    pub(crate) is_whole: bool,
     /// Index and checksum of the first command.
-    pub command: Option<(u64, u32)>,
+    pub(crate) command: Option<(u64, u32)>,
 }
 
 impl Terms {

@@ -50,7 +50,7 @@ impl Change {
     }
 
     /// Returns the peer URLs that the change sets.
-    pub fn peer_urls(&self) -> Option<&[String]> {
+    pub(crate) fn peer_urls(&self) -> Option<&[String]> {
         match self {
             Change::Add(member) | Change::AddPending(member) => Some(&member.peer_urls),
             Change::Update(_, urls) => Some(urls),

@@ -64,7 +64,6 @@ impl Cluster {
     }
 
     /// Adds the IDs of removed members, for the rows of a new store.
-    #[doc(hidden)]
     pub fn with_removed(mut self, removed: impl IntoIterator<Item = MemberId>) -> Cluster {
         self.removed.extend(removed);
         self
@@ -72,7 +71,6 @@ impl Cluster {
 
     /// Like [`Cluster::load`], for the rows and the cluster version in a database of etcd. After a restore by etcd 3.4, a
     /// member there can have the ID of one that the old cluster had removed.
-    #[doc(hidden)]
     pub fn load_from_etcd(
         mut members: Vec<(Bytes, Bytes)>,
         version: Option<Bytes>,
@@ -302,7 +300,7 @@ impl Cluster {
     }
 
     /// Like [`Cluster::apply`], for a site change. The limit for learners does not apply, because no member is added.
-    pub fn apply_site_change(&mut self, change: SiteChange) -> Result<Vec<Row>, Rejection> {
+    pub(crate) fn apply_site_change(&mut self, change: SiteChange) -> Result<Vec<Row>, Rejection> {
         let (id, voters) = (change.step().1, self.voters().count());
         let member = self.members.get_mut(&id).ok_or(Rejection::MemberNotFound)?;
         match change {

@@ -41,16 +41,6 @@ pub fn decide_cluster_version(
     }
 }
 
-/// Returns whether every member runs the target version of the downgrade, which completes it.
-pub fn is_downgraded(downgrade: Downgrade, members: &[Option<Version>]) -> bool {
-    match downgrade {
-        Downgrade::Off => false,
-        Downgrade::To(target) => members
-            .iter()
-            .all(|version| version.map(Version::cluster) == Some(target)),
-    }
-}
-
 /// Returns the version that a server counts as for the other members. That is the version of a newer cluster which it
 /// understands, because no member may be below the cluster version, and a downgrade only starts without such a member.
 ///
@@ -58,11 +48,6 @@ pub fn is_downgraded(downgrade: Downgrade, members: &[Option<Version>]) -> bool 
 pub fn version_in_cluster(server: Version, cluster: Option<Version>) -> Version {
     let understood = cluster.filter(|cluster| *cluster <= Version::NEWEST);
     understood.map_or(server, |cluster| server.max(cluster))
-}
-
-/// Returns whether a server may run in a cluster: its version must not be lower than the cluster version.
-pub fn may_serve(server: Version, cluster: Option<Version>) -> bool {
-    cluster.is_none_or(|cluster| server.cluster() >= cluster)
 }
 
 /// Returns whether a server may join a running cluster of version `cluster`.
@@ -124,12 +109,6 @@ mod tests {
         assert_eq!(down(V37, V371), Ok(Some(V36)));
         assert_eq!(down(V36, V371), Ok(None));
         assert_eq!(down(Version::new(3, 8), V371), Err(Error::BadDowngrade(V36)));
-        assert!(!is_downgraded(Downgrade::To(V36), &[Some(V36), Some(V371)]));
-        assert!(!is_downgraded(Downgrade::To(V36), &[Some(V36), None]));
-        assert!(is_downgraded(
-            Downgrade::To(V36),
-            &[Some(V36), Some(Version { patch: 4, ..V36 })]
-        ));
     }
 
     #[test]
@@ -145,7 +124,6 @@ mod tests {
         };
         assert_eq!(decide(v38, Downgrade::Off), Ok(None));
         assert_eq!(decide(v38, Downgrade::To(V37)), Ok(Some(V37)));
-        assert!(is_downgraded(Downgrade::To(V37), &[Some(counted(V37))]));
         assert_eq!(decide(V37, Downgrade::Off), Ok(None), "3.7 is not raised");
     }
 
@@ -173,8 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_below_the_cluster_version_may_not_serve() {
-        assert!(may_serve(V371, None) && may_serve(V371, Some(V37)) && !may_serve(V36, Some(V37)));
+    fn servers_below_the_cluster_version_may_not_join() {
         assert!(may_join(V371, V36, Downgrade::Off) && !may_join(V36, V37, Downgrade::Off));
         assert!(may_join(V36, V37, Downgrade::To(V36)) && !may_join(V371, V37, Downgrade::To(V36)));
     }

@@ -21,7 +21,7 @@ pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -
 }
 
 /// Returns the id of a cluster: the first eight bytes of a SHA-1 over the sorted ids of its initial members.
-pub fn cluster_id(members: impl IntoIterator<Item = MemberId>) -> ClusterId {
+pub(crate) fn cluster_id(members: impl IntoIterator<Item = MemberId>) -> ClusterId {
     let mut ids: Vec<u64> = members.into_iter().map(|id| id.0).collect();
     ids.sort_unstable();
     let mut hash = Sha1::new();

@@ -93,11 +93,11 @@ mod member_id_number {
     use model::MemberId;
     use serde::{Deserialize, Deserializer, Serializer};
 
-    pub fn serialize<S: Serializer>(id: &MemberId, out: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(id: &MemberId, out: S) -> Result<S::Ok, S::Error> {
         out.serialize_u64(id.0)
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<MemberId, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<MemberId, D::Error> {
         u64::deserialize(input).map(MemberId)
     }
 }

@@ -14,7 +14,6 @@ mod id;
 mod initial;
 mod join;
 mod member;
-#[doc(hidden)]
 pub mod next_revision;
 mod pending;
 mod replacement;
@@ -27,12 +26,9 @@ mod version;
 
 pub use change::{Change, ChangeKind, Raise, SiteChange};
 pub use cluster::Cluster;
-pub use downgrade::{
-    Downgrade, decide_cluster_version, is_downgraded, may_join, may_serve, validate_downgrade,
-    version_in_cluster,
-};
+pub use downgrade::{Downgrade, decide_cluster_version, may_join, validate_downgrade, version_in_cluster};
 pub use error::Error;
-pub use id::{cluster_id, member_id};
+pub use id::member_id;
 pub use initial::InitialCluster;
 pub use join::match_member_ids;
 pub use member::Member;

@@ -22,7 +22,7 @@ use thiserror::Error;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of this module must find.
-    pub enum SuccessorBug {
+    pub(crate) enum SuccessorBug {
         /// A voter is removed although its successor cannot be added.
         RemovesWithoutPlace,
         /// A voter without data is added although the others are not a quorum without it.
@@ -127,7 +127,7 @@ pub struct Replacement<'a> {
 impl Replacement<'_> {
     /// Returns the next step for a process with an empty data directory. The caller must have verified that this
     /// process serves all of `peer_urls`, which are sorted.
-    pub fn admit(&self, peer_urls: &[String]) -> ReplacementStep {
+    pub(crate) fn admit(&self, peer_urls: &[String]) -> ReplacementStep {
         let shares_url = |member: &&Member| member.peer_urls.iter().any(|url| peer_urls.contains(url));
         if let Some(holder) = self.cluster.members().find(shares_url) {
             return self.take_over(holder, peer_urls);

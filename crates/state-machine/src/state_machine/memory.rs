@@ -14,27 +14,23 @@ const LEASED_KEY_BYTES: usize = 700;
 
 impl StateMachine {
     /// Turns on [`mvcc::Store::limit_revision_bytes`]. From then on, commit whenever [`StateMachine::is_full`].
-    #[doc(hidden)]
     pub fn with_bounded_memory(self) -> StateMachine {
         self.store.limit_revision_bytes(REVISION_BYTES_MAX);
         self
     }
 
     /// Returns whether the batch must be committed before the next entry.
-    #[doc(hidden)]
     pub fn is_full(&self) -> bool {
         self.writer.is_full() || self.auth_bytes > self.writer.revision_bytes_max()
     }
 
     /// Returns the revision whose changes the last commit has left out.
-    #[doc(hidden)]
     pub fn take_large_revision(&mut self) -> Option<LargeRevision> {
         self.writer.take_large_revision()
     }
 
     /// Adds to `bytes` the memory for those rows of a request that its own size does not account for. Returns whether
     /// the sum is within the limit of one revision.
-    #[doc(hidden)]
     pub fn add_amplification(&mut self, request: &Request, bytes: &mut usize) -> Result<bool, Error> {
         let max = self.writer.revision_bytes_max();
         let mut sum = Amplification {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use storage::memory::MemoryBackend;
 use storage::{Backend, ColumnFamily};
 
-pub fn options() -> Options {
+pub(crate) fn options() -> Options {
     Options {
         cluster: ClusterId(1),
         quota_bytes: None,
@@ -21,12 +21,12 @@ pub fn options() -> Options {
     }
 }
 
-pub fn open(backend: Arc<MemoryBackend>) -> StateMachine {
+pub(crate) fn open(backend: Arc<MemoryBackend>) -> StateMachine {
     StateMachine::open(backend, options()).unwrap()
 }
 
 /// Returns every row of a store.
-pub fn rows(backend: &MemoryBackend) -> Vec<(ColumnFamily, Bytes, Bytes)> {
+pub(crate) fn rows(backend: &MemoryBackend) -> Vec<(ColumnFamily, Bytes, Bytes)> {
     let snapshot = backend.snapshot().unwrap();
     let mut rows = Vec::new();
     for family in ColumnFamily::ALL {

@@ -21,7 +21,7 @@ use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::{Command, Request};
 
-pub fn command(id: u64, line: &str) -> Command {
+pub(crate) fn command(id: u64, line: &str) -> Command {
     let mut tokens: Vec<&str> = line.split_whitespace().collect();
     let mut command = Command::new(id, Request::AuthStatus(pb::AuthStatusRequest {}));
     if tokens[0] == "as" {

@@ -6,7 +6,7 @@ use model::pb::mvccpb::KeyValue;
 use model::{Rejection, Response};
 use prost::Message;
 
-pub fn result(result: &Result<Response, Rejection>) -> String {
+pub(crate) fn result(result: &Result<Response, Rejection>) -> String {
     match result {
         Ok(response) => self::response(response),
         Err(rejection) => format!("rejected: {}", rejection.message()),

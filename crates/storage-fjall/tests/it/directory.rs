@@ -4,7 +4,7 @@ use std::path::Path;
 use storage::{Batch, ColumnFamily, Error};
 use storage_fjall::{Options, open};
 
-pub fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 type Case = fn(&dyn Engine, &Path);
 
-pub const ALL: [(&str, Case); 14] = [
+pub(super) const ALL: [(&str, Case); 14] = [
     ("later_changes_in_a_batch_win", later_changes_in_a_batch_win),
     (
         "keys_and_values_are_arbitrary_bytes",

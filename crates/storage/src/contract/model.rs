@@ -14,10 +14,10 @@ type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
 /// A map for each column family.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub struct Model(BTreeMap<ColumnFamily, Rows>);
+pub(super) struct Model(BTreeMap<ColumnFamily, Rows>);
 
 impl Model {
-    pub fn apply(&mut self, batch: &Batch) {
+    pub(super) fn apply(&mut self, batch: &Batch) {
         for op in batch.ops() {
             match op {
                 Op::Put(family, key, value) => {
@@ -39,7 +39,7 @@ impl Model {
     }
 
     /// Returns all contents of a snapshot.
-    pub fn read(snapshot: &dyn Snapshot) -> Model {
+    pub(super) fn read(snapshot: &dyn Snapshot) -> Model {
         let mut model = Model::default();
         for family in ColumnFamily::ALL {
             let rows = forward(snapshot, family, (Unbounded, Unbounded));
@@ -72,7 +72,7 @@ impl Model {
     }
 
     /// Compares a range of a snapshot with the model, in both directions.
-    pub fn check_range(&self, snapshot: &dyn Snapshot, family: ColumnFamily, bounds: Bounds<'_>) {
+    pub(super) fn check_range(&self, snapshot: &dyn Snapshot, family: ColumnFamily, bounds: Bounds<'_>) {
         let mut expected = self.range(family, bounds);
         assert!(
             forward(snapshot, family, bounds) == expected,
@@ -120,7 +120,7 @@ fn backward(snapshot: &dyn Snapshot, family: ColumnFamily, bounds: Bounds<'_>) -
 }
 
 /// Compares a whole snapshot with the model, by scans in both directions and by point reads.
-pub fn assert_same(snapshot: &dyn Snapshot, model: &Model) {
+pub(super) fn assert_same(snapshot: &dyn Snapshot, model: &Model) {
     for family in ColumnFamily::ALL {
         model.check_range(snapshot, family, (Unbounded, Unbounded));
         for (key, value) in model.0.get(&family).into_iter().flatten() {
@@ -179,7 +179,7 @@ impl Rng {
 }
 
 /// Runs random writes, snapshots, scans, flushes, restarts and copies, and compares the results with the model.
-pub fn random_operations(engine: &dyn Engine, scratch: &Path, seed: u64) {
+pub(super) fn random_operations(engine: &dyn Engine, scratch: &Path, seed: u64) {
     let mut rng = Rng(SplitMix64(seed));
     let mut dir = scratch.join("store");
     let mut store = engine.open(&dir).unwrap();

@@ -11,7 +11,7 @@ use support::fs::{sync_dir, sync_parent};
 const NAME: &str = "rows";
 
 /// Writes `trees` durably to the new directory `dir`.
-pub fn write(dir: &Path, trees: &Trees) -> Result<()> {
+pub(super) fn write(dir: &Path, trees: &Trees) -> Result<()> {
     let failed = |e: io::Error| Error::Engine(format!("cannot write a copy to {}: {e}", dir.display()));
     fs::create_dir(dir).map_err(failed)?;
     let mut file = rows::Writer::create(&dir.join(NAME))?;
@@ -21,7 +21,7 @@ pub fn write(dir: &Path, trees: &Trees) -> Result<()> {
 }
 
 /// Reads the result of [`write`]. An empty or missing directory is an empty store.
-pub fn read(dir: &Path) -> Result<Trees> {
+pub(super) fn read(dir: &Path) -> Result<Trees> {
     let open = |reason: String| Error::Open {
         path: dir.display().to_string(),
         reason,

@@ -17,7 +17,7 @@ const EXTENT_ROWS: u64 = 6;
 pub(super) struct PurgedRows(Arc<RwLock<BTreeSet<(ColumnFamily, Bytes)>>>);
 
 impl PurgedRows {
-    pub fn snapshot(&self, trees: Trees) -> Arc<dyn Snapshot> {
+    pub(super) fn snapshot(&self, trees: Trees) -> Arc<dyn Snapshot> {
         let purged = self.clone();
         Arc::new(PurgeableSnapshot { trees, purged })
     }

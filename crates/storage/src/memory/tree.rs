@@ -19,13 +19,13 @@ const NODE_LEN_MERGE: usize = NODE_LEN_MAX / 4;
 /// A key and its value in one allocation. The bytes are copied, because a caller's `Bytes` may be a small part of a
 /// large network buffer, which the row would keep alive.
 #[derive(Clone, Debug)]
-pub struct Row {
+pub(super) struct Row {
     bytes: Bytes,
     key_len: usize,
 }
 
 impl Row {
-    pub fn new(key: &[u8], value: &[u8]) -> Row {
+    pub(super) fn new(key: &[u8], value: &[u8]) -> Row {
         let mut bytes = Vec::with_capacity(key.len() + value.len());
         bytes.extend_from_slice(key);
         bytes.extend_from_slice(value);
@@ -35,11 +35,11 @@ impl Row {
         }
     }
 
-    pub fn key(&self) -> &[u8] {
+    pub(super) fn key(&self) -> &[u8] {
         &self.bytes[..self.key_len]
     }
 
-    pub fn value(&self) -> &[u8] {
+    pub(super) fn value(&self) -> &[u8] {
         &self.bytes[self.key_len..]
     }
 
@@ -95,7 +95,7 @@ impl Node {
 
 /// The map. `clone` creates a snapshot.
 #[derive(Clone, Debug)]
-pub struct PersistentTree {
+pub(super) struct PersistentTree {
     root: Arc<Node>,
     bytes: u64,
 }
@@ -111,11 +111,11 @@ impl Default for PersistentTree {
 
 impl PersistentTree {
     /// Returns the total size of all keys and values in bytes.
-    pub fn bytes(&self) -> u64 {
+    pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    pub fn get(&self, key: &[u8]) -> Option<Bytes> {
+    pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
         let mut node = &self.root;
         loop {
             match &**node {
@@ -128,7 +128,7 @@ impl PersistentTree {
         }
     }
 
-    pub fn insert(&mut self, key: &[u8], value: &[u8]) {
+    pub(super) fn insert(&mut self, key: &[u8], value: &[u8]) {
         let row = Row::new(key, value);
         self.bytes += row.len();
         let mut replaced = 0;
@@ -142,7 +142,7 @@ impl PersistentTree {
         self.bytes -= replaced;
     }
 
-    pub fn remove(&mut self, key: &[u8]) {
+    pub(super) fn remove(&mut self, key: &[u8]) {
         // Check first, because removing a missing key would copy the path for nothing.
         if self.get(key).is_some() {
             self.bytes -= remove(&mut self.root, key);
@@ -151,7 +151,7 @@ impl PersistentTree {
     }
 
     /// Removes the keys in `[start, end)`.
-    pub fn remove_range(&mut self, start: &[u8], end: &[u8]) {
+    pub(super) fn remove_range(&mut self, start: &[u8], end: &[u8]) {
         let mut cursor = self.cursor();
         cursor.seek(Bound::Included(start));
         if start < end && cursor.next().is_some_and(|row| row.key() < end) {
@@ -161,7 +161,7 @@ impl PersistentTree {
     }
 
     /// Returns a cursor before the first row.
-    pub fn cursor(&self) -> TreeCursor<'_> {
+    pub(super) fn cursor(&self) -> TreeCursor<'_> {
         let mut cursor = TreeCursor {
             root: &self.root,
             path: Vec::new(),
@@ -309,7 +309,7 @@ fn merge(left: &mut Arc<Node>, right: Child) {
 }
 
 /// A cursor, positioned between two rows.
-pub struct TreeCursor<'a> {
+pub(super) struct TreeCursor<'a> {
     root: &'a Node,
     /// Inner nodes above the leaf, with the index of the child taken in each.
     path: Vec<(&'a [Child], usize)>,
@@ -320,7 +320,7 @@ pub struct TreeCursor<'a> {
 
 impl<'a> TreeCursor<'a> {
     /// Moves before the first row within the lower bound.
-    pub fn seek(&mut self, bound: Bound<&[u8]>) {
+    pub(super) fn seek(&mut self, bound: Bound<&[u8]>) {
         match bound {
             Bound::Unbounded => self.descend(|_| 0, |_| 0),
             Bound::Included(key) => {
@@ -334,7 +334,7 @@ impl<'a> TreeCursor<'a> {
     }
 
     /// Moves after the last row within the upper bound.
-    pub fn seek_back(&mut self, bound: Bound<&[u8]>) {
+    pub(super) fn seek_back(&mut self, bound: Bound<&[u8]>) {
         match bound {
             Bound::Unbounded => self.descend(|c| c.len() - 1, |r| r.len()),
             Bound::Included(key) => self.seek(Bound::Excluded(key)),
@@ -343,7 +343,7 @@ impl<'a> TreeCursor<'a> {
     }
 
     /// Returns the row after the cursor and moves past it.
-    pub fn next(&mut self) -> Option<&'a Row> {
+    pub(super) fn next(&mut self) -> Option<&'a Row> {
         while self.at == self.rows.len() {
             let (children, at) = self.ascend(|children, at| at + 1 < children.len())?;
             self.enter(&children[at + 1].node, at + 1, children, |_| 0, |_| 0);
@@ -353,7 +353,7 @@ impl<'a> TreeCursor<'a> {
     }
 
     /// Returns the row before the cursor and moves before it.
-    pub fn prev(&mut self) -> Option<&'a Row> {
+    pub(super) fn prev(&mut self) -> Option<&'a Row> {
         while self.at == 0 {
             let (children, at) = self.ascend(|_, at| at > 0)?;
             self.enter(

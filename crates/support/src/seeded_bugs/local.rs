@@ -8,14 +8,12 @@ thread_local! {
 
 /// Returns whether the bug with this path is active in this thread.
 #[cfg(feature = "seeded-bugs")]
-#[doc(hidden)]
 pub fn is_active(path: &'static str) -> bool {
     ACTIVE.get() == Some(path)
 }
 
 /// Returns false: seeded bugs are not compiled into this build.
 #[cfg(not(feature = "seeded-bugs"))]
-#[doc(hidden)]
 #[inline(always)]
 pub const fn is_active(_path: &'static str) -> bool {
     false
@@ -34,7 +32,6 @@ pub fn inherit<T>(task: impl FnOnce() -> T + Send) -> impl FnOnce() -> T + Send 
 
 /// Runs `detects` once with each bug active, and returns the bugs for which it returned false.
 #[cfg(feature = "seeded-bugs")]
-#[doc(hidden)]
 pub fn undetected(
     paths: impl Iterator<Item = &'static str>,
     mut detects: impl FnMut() -> bool,
@@ -50,7 +47,6 @@ pub fn undetected(
 
 /// Panics: seeded bugs are not compiled into this build.
 #[cfg(not(feature = "seeded-bugs"))]
-#[doc(hidden)]
 pub fn undetected(_: impl Iterator<Item = &'static str>, _: impl FnMut() -> bool) -> Vec<&'static str> {
     panic!("seeded bugs need the feature support/seeded-bugs")
 }
@@ -59,25 +55,26 @@ pub fn undetected(_: impl Iterator<Item = &'static str>, _: impl FnMut() -> bool
 #[doc(hidden)]
 #[macro_export]
 macro_rules! declare {
-    ($(#[$doc:meta])* pub enum $bugs:ident { $($(#[$what:meta])* $name:ident,)* }) => {
+    ($(#[$doc:meta])* $vis:vis enum $bugs:ident { $($(#[$what:meta])* $name:ident,)* }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-        pub enum $bugs {
+        $vis enum $bugs {
             $($(#[$what])* $name,)*
         }
 
         impl $bugs {
             /// All of these bugs.
-            pub const ALL: &[$bugs] = &[$($bugs::$name,)*];
+            #[allow(dead_code, reason = "only tests list them")]
+            $vis const ALL: &[$bugs] = &[$($bugs::$name,)*];
 
             /// Returns the names of the enum and the variant.
-            pub const fn path(self) -> &'static str {
+            $vis const fn path(self) -> &'static str {
                 match self { $($bugs::$name => concat!(stringify!($bugs), "::", stringify!($name)),)* }
             }
 
             /// Returns whether the bug is active in this thread.
             #[inline(always)]
-            pub fn is_on(self) -> bool {
+            $vis fn is_on(self) -> bool {
                 $crate::seeded_bugs::local::is_active(self.path())
             }
         }

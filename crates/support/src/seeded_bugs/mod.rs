@@ -34,7 +34,6 @@ compile_error!(
     "seeded bugs are for the simulator: the feature `support/seeded-bugs` must be off in release builds"
 );
 
-#[doc(hidden)]
 pub mod local;
 
 #[cfg(feature = "seeded-bugs")]

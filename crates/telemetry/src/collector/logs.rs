@@ -16,13 +16,13 @@ use tonic_prost::ProstCodec;
 
 #[derive(Clone)]
 pub(crate) struct Service {
-    pub bodies: Arc<Mutex<Vec<String>>>,
+    pub(crate) bodies: Arc<Mutex<Vec<String>>>,
     /// Only its errors are used.
     respond: Responder,
 }
 
 impl Service {
-    pub fn new(respond: Responder) -> Service {
+    pub(crate) fn new(respond: Responder) -> Service {
         Service {
             bodies: Arc::default(),
             respond,

@@ -31,13 +31,6 @@ pub struct ReceivedSpan {
     pub span: Span,
 }
 
-impl ReceivedSpan {
-    /// Returns an attribute as a text; empty if there is none.
-    pub fn attribute(&self, key: &str) -> String {
-        text(&self.span.attributes, key)
-    }
-}
-
 /// A running collector. Stops when dropped.
 pub struct Collector {
     /// Address on which it listens.

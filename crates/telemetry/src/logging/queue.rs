@@ -39,7 +39,7 @@ enum Entry {
 
 impl Queue {
     /// Starts the thread. `describe_gap` makes the line that stands in the place of dropped ones.
-    pub fn start(
+    pub(crate) fn start(
         output: Box<dyn Write + Send>,
         describe_gap: impl Fn(u64) -> String + Send + 'static,
     ) -> io::Result<Arc<Queue>> {
@@ -56,7 +56,7 @@ impl Queue {
     }
 
     /// Adds a line, or drops it if the queue is full. Never waits for the output.
-    pub fn push(&self, line: String) {
+    pub(crate) fn push(&self, line: String) {
         let mut state = self.lock();
         if state.bytes < BYTES_MAX {
             state.bytes += line.len();
@@ -72,7 +72,7 @@ impl Queue {
     }
 
     /// Waits until all lines are written, or for this time.
-    pub fn flush(&self, limit: Duration) {
+    pub(crate) fn flush(&self, limit: Duration) {
         let is_busy = |state: &mut State| state.is_writing || !state.entries.is_empty();
         drop(self.emptied.wait_timeout_while(self.lock(), limit, is_busy));
     }

@@ -32,7 +32,7 @@ fn endpoint(address: &str) -> Option<Endpoint> {
 
 impl Client {
     /// Prepares a client. Does not connect yet. Must be called within a tokio runtime.
-    pub fn new(address: &str, environment: &Environment) -> Result<Client, Error> {
+    pub(crate) fn new(address: &str, environment: &Environment) -> Result<Client, Error> {
         let endpoint = endpoint(address).ok_or_else(|| Error::Address(address.to_owned()))?;
         let endpoint = endpoint.connect_timeout(environment.timeout);
         // As in etcd, a missing file does not prevent the start. Unlike there, nothing is sent without TLS then.
@@ -53,7 +53,7 @@ impl Client {
     }
 
     /// Calls a method. Waits for at most the timeout of the environment.
-    pub async fn call<R: Message + Default + 'static>(
+    pub(crate) async fn call<R: Message + Default + 'static>(
         &mut self,
         method: &'static str,
         request: impl Message + 'static,

@@ -4,14 +4,14 @@ use crate::otlp::messages::{AnyValue, InstrumentationScope, KeyValue, Resource};
 use prost::Message;
 
 /// Method that receives log records.
-pub const EXPORT: &str = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
+pub(crate) const EXPORT: &str = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
 
 /// Request of [`EXPORT`].
 #[derive(Clone, PartialEq, Message)]
-pub struct ExportLogsServiceRequest {
+pub(crate) struct ExportLogsServiceRequest {
     /// Records by the process that wrote them.
     #[prost(message, repeated, tag = "1")]
-    pub resource_logs: Vec<ResourceLogs>,
+    pub(crate) resource_logs: Vec<ResourceLogs>,
 }
 
 /// Response of [`EXPORT`].
@@ -19,40 +19,40 @@ pub struct ExportLogsServiceRequest {
 pub struct ExportLogsServiceResponse {
     /// Set if the collector did not accept all records.
     #[prost(message, optional, tag = "1")]
-    pub partial_success: Option<ExportLogsPartialSuccess>,
+    pub(crate) partial_success: Option<ExportLogsPartialSuccess>,
 }
 
 /// Records that a collector rejected.
 #[derive(Clone, PartialEq, Message)]
-pub struct ExportLogsPartialSuccess {
+pub(crate) struct ExportLogsPartialSuccess {
     /// Number of records.
     #[prost(int64, tag = "1")]
-    pub rejected_log_records: i64,
+    pub(crate) rejected_log_records: i64,
     /// Reason.
     #[prost(string, tag = "2")]
-    pub error_message: String,
+    pub(crate) error_message: String,
 }
 
 /// Records of one process.
 #[derive(Clone, PartialEq, Message)]
-pub struct ResourceLogs {
+pub(crate) struct ResourceLogs {
     /// The process.
     #[prost(message, optional, tag = "1")]
-    pub resource: Option<Resource>,
+    pub(crate) resource: Option<Resource>,
     /// Its records by log.
     #[prost(message, repeated, tag = "2")]
-    pub scope_logs: Vec<ScopeLogs>,
+    pub(crate) scope_logs: Vec<ScopeLogs>,
 }
 
 /// Records of one log.
 #[derive(Clone, PartialEq, Message)]
-pub struct ScopeLogs {
+pub(crate) struct ScopeLogs {
     /// The log.
     #[prost(message, optional, tag = "1")]
-    pub scope: Option<InstrumentationScope>,
+    pub(crate) scope: Option<InstrumentationScope>,
     /// Its records.
     #[prost(message, repeated, tag = "2")]
-    pub log_records: Vec<LogRecord>,
+    pub(crate) log_records: Vec<LogRecord>,
 }
 
 /// An event.

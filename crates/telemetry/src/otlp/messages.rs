@@ -5,7 +5,7 @@
 use prost::{Message, Oneof};
 
 /// Method that receives spans.
-pub const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+pub(crate) const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
 /// Request of [`EXPORT`].
 #[derive(Clone, PartialEq, Message)]
@@ -58,18 +58,18 @@ pub struct Resource {
 pub struct ScopeSpans {
     /// The library.
     #[prost(message, optional, tag = "1")]
-    pub scope: Option<InstrumentationScope>,
+    pub(crate) scope: Option<InstrumentationScope>,
     /// Its spans.
     #[prost(message, repeated, tag = "2")]
-    pub spans: Vec<Span>,
+    pub(crate) spans: Vec<Span>,
 }
 
 /// A library that records spans.
 #[derive(Clone, PartialEq, Message)]
-pub struct InstrumentationScope {
+pub(crate) struct InstrumentationScope {
     /// Its name.
     #[prost(string, tag = "1")]
-    pub name: String,
+    pub(crate) name: String,
 }
 
 /// An operation.
@@ -108,33 +108,33 @@ pub struct Span {
 }
 
 /// [`Span::kind`] of an operation within a process.
-pub const KIND_INTERNAL: i32 = 1;
+pub(crate) const KIND_INTERNAL: i32 = 1;
 /// [`Span::kind`] of the server's side of a call.
-pub const KIND_SERVER: i32 = 2;
+pub(crate) const KIND_SERVER: i32 = 2;
 
 /// Outcome of an operation.
 #[derive(Clone, PartialEq, Message)]
 pub struct Status {
     /// Description of an error.
     #[prost(string, tag = "2")]
-    pub message: String,
+    pub(crate) message: String,
     /// [`STATUS_ERROR`] for an error.
     #[prost(int32, tag = "3")]
-    pub code: i32,
+    pub(crate) code: i32,
 }
 
 /// [`Status::code`] of an error.
-pub const STATUS_ERROR: i32 = 2;
+pub(crate) const STATUS_ERROR: i32 = 2;
 
 /// An attribute.
 #[derive(Clone, PartialEq, Message)]
 pub struct KeyValue {
     /// Its name.
     #[prost(string, tag = "1")]
-    pub key: String,
+    pub(crate) key: String,
     /// Its value.
     #[prost(message, optional, tag = "2")]
-    pub value: Option<AnyValue>,
+    pub(crate) value: Option<AnyValue>,
 }
 
 /// Value of an attribute.

@@ -14,7 +14,7 @@ pub(crate) struct Retries {
 
 impl Retries {
     /// Creates pauses from `first` to `max`, which end after `total`.
-    pub fn new(first: Duration, max: Duration, total: Duration) -> Retries {
+    pub(crate) fn new(first: Duration, max: Duration, total: Duration) -> Retries {
         Retries {
             backoff: Backoff::new(first, max),
             left: total,
@@ -23,7 +23,7 @@ impl Retries {
 
     /// Returns the pause before the next attempt; `None` if the request must not be repeated. `jitter` is a random number
     /// from 0 to 1, which keeps the members from returning together.
-    pub fn after(&mut self, status: &Status, jitter: f64) -> Option<Duration> {
+    pub(crate) fn after(&mut self, status: &Status, jitter: f64) -> Option<Duration> {
         let requested = requested_delay(status);
         let is_retryable = match status.code() {
             Code::Cancelled

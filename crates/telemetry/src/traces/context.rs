@@ -19,9 +19,9 @@ pub struct SpanContext {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RemoteParent {
     /// The client's span.
-    pub context: SpanContext,
+    pub(crate) context: SpanContext,
     /// Whether the client records the trace.
-    pub is_sampled: bool,
+    pub(crate) is_sampled: bool,
 }
 
 /// A request in the Raft log that belongs to a trace.

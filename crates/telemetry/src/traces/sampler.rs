@@ -12,7 +12,7 @@ pub(crate) struct Sampler {
 
 impl Sampler {
     /// Creates a sampler for `per_million` of a million traces.
-    pub fn new(per_million: u32) -> Sampler {
+    pub(crate) fn new(per_million: u32) -> Sampler {
         let share = u128::from(per_million.min(1_000_000));
         Sampler {
             bound: ((share << 63) / 1_000_000) as u64,
@@ -20,12 +20,12 @@ impl Sampler {
     }
 
     /// Returns whether a trace is recorded whose id ends with these eight bytes.
-    pub fn samples(self, end_of_id: u64) -> bool {
+    pub(crate) fn samples(self, end_of_id: u64) -> bool {
         end_of_id >> 1 < self.bound
     }
 
     /// Returns whether no trace is recorded.
-    pub fn is_off(self) -> bool {
+    pub(crate) fn is_off(self) -> bool {
         self.bound == 0
     }
 }

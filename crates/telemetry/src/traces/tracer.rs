@@ -85,13 +85,13 @@ impl Tracer {
     }
 
     /// Waits until the queue is half full, at most for `max_wait`.
-    pub async fn wait(&self, max_wait: Duration) {
+    pub(crate) async fn wait(&self, max_wait: Duration) {
         // Both outcomes mean that it is time to export.
         let _ = tokio::time::timeout(max_wait, self.half_full.notified()).await;
     }
 
     /// Returns the number of spans that were dropped because the queue was full.
-    pub fn dropped(&self) -> u64 {
+    pub(crate) fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
     }
 }

@@ -4,14 +4,14 @@ use std::sync::OnceLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// Time in nanoseconds, since the start or as a duration.
-pub type Nanos = u64;
+pub(crate) type Nanos = u64;
 
 /// One second.
-pub const SECOND: Nanos = 1_000_000_000;
+pub(crate) const SECOND: Nanos = 1_000_000_000;
 
 /// Returns the current time.
 #[expect(clippy::disallowed_methods, reason = "a load generator measures time")]
-pub fn now() -> Nanos {
+pub(crate) fn now() -> Nanos {
     static START: OnceLock<Instant> = OnceLock::new();
     START.get_or_init(Instant::now).elapsed().as_nanos() as Nanos
 }
@@ -26,6 +26,6 @@ pub(crate) fn unix_millis() -> u64 {
 }
 
 /// Converts seconds to nanoseconds.
-pub fn seconds(seconds: f64) -> Nanos {
+pub(crate) fn seconds(seconds: f64) -> Nanos {
     (seconds * SECOND as f64) as Nanos
 }

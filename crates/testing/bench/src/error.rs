@@ -4,7 +4,7 @@ use crate::client::http2::Failure;
 
 /// Reason why a run or a report failed.
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub(crate) enum Error {
     /// An error of a socket or thread.
     #[error("{0}; is the server up, and is --endpoints right?")]
     Io(#[from] std::io::Error),
@@ -47,4 +47,4 @@ pub enum Error {
 }
 
 /// Result with [`Error`].
-pub type Result<T> = std::result::Result<T, Error>;
+pub(crate) type Result<T> = std::result::Result<T, Error>;

@@ -13,11 +13,11 @@ const PREFIX: &[u8] = b"b/";
 const WINDOWS: usize = 8 << 20;
 
 /// End of the range of all keys.
-pub const END: &[u8] = b"b0";
+pub(crate) const END: &[u8] = b"b0";
 
 /// Generator of keys and values.
 #[derive(Clone)]
-pub struct Keys {
+pub(crate) struct Keys {
     seed: u64,
     keys: u64,
     key_size: usize,
@@ -32,7 +32,7 @@ pub struct Keys {
 
 impl Keys {
     /// Creates a generator from the options.
-    pub fn new(options: &Options) -> Keys {
+    pub(crate) fn new(options: &Options) -> Keys {
         let words = (options.value_size + WINDOWS) / 8 + 1;
         let random_bytes = (0..words as u64).flat_map(|word| mix(mix(options.seed) ^ word).to_le_bytes());
         let size = options.value_size.max(1);
@@ -54,7 +54,7 @@ impl Keys {
     }
 
     /// Returns the index of the key for operation `number`.
-    pub fn choose(&self, number: u64) -> u64 {
+    pub(crate) fn choose(&self, number: u64) -> u64 {
         match self.pattern {
             Pattern::Random => self.random(number) % self.keys,
             Pattern::Sequential => number % self.keys,
@@ -75,17 +75,17 @@ impl Keys {
     }
 
     /// Returns a pseudo-random number that depends only on the seed and the operation.
-    pub fn random(&self, number: u64) -> u64 {
+    pub(crate) fn random(&self, number: u64) -> u64 {
         mix(self.seed.wrapping_mul(0x5851_f42d_4c95_7f2d) ^ mix(number))
     }
 
     /// Returns the number of keys.
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.keys
     }
 
     /// Returns key `index`. It consists of decimal digits, so keys are sorted by their index.
-    pub fn key(&self, index: u64) -> Vec<u8> {
+    pub(crate) fn key(&self, index: u64) -> Vec<u8> {
         let mut key = PREFIX.to_vec();
         let digits = self.key_size.saturating_sub(PREFIX.len()).max(8);
         // Writing into memory does not fail.
@@ -94,7 +94,7 @@ impl Keys {
     }
 
     /// Returns the value of key `index`.
-    pub fn value(&self, index: u64) -> &[u8] {
+    pub(crate) fn value(&self, index: u64) -> &[u8] {
         let start = mix(index) as usize % WINDOWS / self.alignment * self.alignment;
         &self.values[start..start + self.value_size]
     }
@@ -111,7 +111,7 @@ pub(crate) mod tests {
         options: Options,
     }
 
-    pub fn options(args: &[&str]) -> Options {
+    pub(crate) fn options(args: &[&str]) -> Options {
         Command::parse_from(["test"].iter().chain(args)).options
     }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 /// Options of a run.
 #[derive(Args, Clone, Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// Client URLs of the servers. Only the workload witness supports TLS.
     #[arg(long, value_delimiter = ',', default_value = "http://127.0.0.1:2379")]
     pub endpoints: Vec<String>,
@@ -103,21 +103,21 @@ pub struct Options {
 
 impl Options {
     /// Returns the endpoints of all members, including those without load.
-    pub fn all_endpoints(&self) -> Vec<String> {
+    pub(crate) fn all_endpoints(&self) -> Vec<String> {
         [&self.endpoints[..], &self.other_endpoints].concat()
     }
 }
 
 /// Role of a member in Raft.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum Role {
+pub(crate) enum Role {
     Leader,
     Follower,
 }
 
 /// Order in which keys are chosen.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum Pattern {
+pub(crate) enum Pattern {
     /// Uniformly random.
     Random,
     /// One after another.

@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// Result of a run.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-pub struct Outcome {
+pub(crate) struct Outcome {
     /// Name of the workload.
     pub workload: String,
     /// Label of the run, from the command line.
@@ -32,7 +32,7 @@ pub struct Outcome {
 
 /// A separately measured part of a run.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-pub struct Phase {
+pub(crate) struct Phase {
     /// Name of the phase.
     pub name: String,
     /// Duration.
@@ -64,7 +64,7 @@ pub struct Phase {
 
 /// Latencies in milliseconds.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-pub struct Latency {
+pub(crate) struct Latency {
     pub mean: f64,
     pub p50: f64,
     pub p90: f64,
@@ -75,7 +75,7 @@ pub struct Latency {
 
 /// Resource usage of the servers.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-pub struct CpuCost {
+pub(crate) struct CpuCost {
     /// Microseconds of processor time per operation.
     pub cpu_us: f64,
     /// Average number of busy processors.
@@ -116,7 +116,7 @@ fn round(value: f64) -> f64 {
 
 impl Phase {
     /// Creates a phase from its duration and measurements.
-    pub fn new(name: &str, length: Nanos, tally: Tally) -> Phase {
+    pub(crate) fn new(name: &str, length: Nanos, tally: Tally) -> Phase {
         let seconds = length as f64 / SECOND as f64;
         let operations = tally.latencies.count();
         Phase {
@@ -136,7 +136,7 @@ impl Phase {
     }
 
     /// Adds resource usage, from statistics before and after the phase.
-    pub fn with_server_stats(mut self, before: &ServerStats, after: &ServerStats) -> Phase {
+    pub(crate) fn with_server_stats(mut self, before: &ServerStats, after: &ServerStats) -> Phase {
         let each = |before: u64, after: u64| match self.operations {
             0 => 0.0,
             operations => round(after.saturating_sub(before) as f64 / operations as f64),
@@ -159,7 +159,7 @@ impl Phase {
 
 impl Outcome {
     /// Returns a readable table.
-    pub fn table(&self) -> String {
+    pub(crate) fn table(&self) -> String {
         let mut out = String::new();
         let header = [
             "phase",
@@ -228,7 +228,7 @@ pub(crate) fn write_json(path: &Path, result: &impl Serialize) -> crate::Result<
 }
 
 /// Formats a number with three significant digits, and large ones without decimals.
-pub fn number(value: f64) -> String {
+pub(crate) fn number(value: f64) -> String {
     match value.abs() {
         0.0 => "0".into(),
         size if size >= 100.0 => format!("{value:.0}"),

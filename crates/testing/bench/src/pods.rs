@@ -8,7 +8,7 @@ const WORDS: &[&str] = &[
 ];
 
 /// Returns a pod of `size` bytes. It has as many containers as fit, each with specification, managed fields and status.
-pub fn pod(seed: u64, size: usize) -> Vec<u8> {
+pub(crate) fn pod(seed: u64, size: usize) -> Vec<u8> {
     let mut random = Random(seed);
     let (app, team) = (random.word(), random.word());
     let (hash, uid, owner, node) = (random.hex(10), random.hex(32), random.hex(32), random.hex(8));

@@ -7,12 +7,12 @@ use crate::{Error, Result};
 use model::pb::etcdserverpb::{StatusRequest, StatusResponse};
 
 /// Returns the status of a member.
-pub fn status(endpoint: &str) -> Result<StatusResponse> {
+pub(crate) fn status(endpoint: &str) -> Result<StatusResponse> {
     Caller::connect(endpoint)?.call(STATUS, &StatusRequest {})
 }
 
 /// Returns the first endpoint whose member has this role.
-pub fn find(endpoints: &[String], role: Role) -> Result<String> {
+pub(crate) fn find(endpoints: &[String], role: Role) -> Result<String> {
     for endpoint in endpoints {
         let status = status(endpoint)?;
         let is_leader = status

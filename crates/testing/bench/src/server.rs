@@ -11,14 +11,14 @@ use std::time::Duration;
 const TICKS: u64 = 100;
 
 /// The processes and endpoints whose statistics are read.
-pub struct Server {
+pub(crate) struct Server {
     pids: Vec<u32>,
     endpoints: Vec<String>,
 }
 
 /// Totals over all servers since their start.
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
-pub struct ServerStats {
+pub(crate) struct ServerStats {
     /// Processor time of the servers, nanoseconds.
     pub cpu: u64,
     /// Processor time of this process, nanoseconds.
@@ -39,7 +39,7 @@ pub struct ServerStats {
 
 impl Server {
     /// Creates an instance from the options.
-    pub fn new(options: &Options) -> Server {
+    pub(crate) fn new(options: &Options) -> Server {
         Server::of(&options.server_pid, &options.all_endpoints())
     }
 
@@ -52,7 +52,7 @@ impl Server {
     }
 
     /// Returns the time since the start of the first process, in nanoseconds with a resolution of 10 ms.
-    pub fn age(&self) -> Option<u64> {
+    pub(crate) fn age(&self) -> Option<u64> {
         let pid = self.pids.first()?;
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         let uptime = std::fs::read_to_string("/proc/uptime").ok()?;
@@ -61,7 +61,7 @@ impl Server {
     }
 
     /// Returns current statistics. Values that cannot be read are 0.
-    pub fn stats(&self) -> ServerStats {
+    pub(crate) fn stats(&self) -> ServerStats {
         let mut stats = ServerStats {
             own_cpu: cpu(std::process::id()).unwrap_or_default(),
             processes: !self.pids.is_empty(),

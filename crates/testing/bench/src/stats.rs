@@ -6,7 +6,7 @@ use hdrhistogram::Histogram;
 
 /// Histogram of latencies from a microsecond to ten minutes, with three significant digits.
 #[derive(Clone, Debug)]
-pub struct Latencies(Histogram<u64>);
+pub(crate) struct Latencies(Histogram<u64>);
 
 const LEAST: u64 = 1_000;
 const MOST: u64 = 600_000_000_000;
@@ -19,39 +19,39 @@ impl Default for Latencies {
 
 impl Latencies {
     /// Records a latency.
-    pub fn record(&mut self, latency: Nanos) {
+    pub(crate) fn record(&mut self, latency: Nanos) {
         self.0.saturating_record(latency.clamp(LEAST, MOST));
     }
 
     /// Adds the latencies of another thread.
-    pub fn merge(&mut self, other: &Latencies) {
+    pub(crate) fn merge(&mut self, other: &Latencies) {
         self.0.add(&other.0).expect("the bounds are the same");
     }
 
     /// Returns the number of latencies.
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.0.len()
     }
 
     /// Returns a quantile (0 to 1) in milliseconds.
-    pub fn quantile(&self, share: f64) -> f64 {
+    pub(crate) fn quantile(&self, share: f64) -> f64 {
         self.0.value_at_quantile(share) as f64 / 1e6
     }
 
     /// Returns the mean in milliseconds.
-    pub fn mean(&self) -> f64 {
+    pub(crate) fn mean(&self) -> f64 {
         self.0.mean() / 1e6
     }
 
     /// Returns the maximum in milliseconds.
-    pub fn max(&self) -> f64 {
+    pub(crate) fn max(&self) -> f64 {
         self.0.max() as f64 / 1e6
     }
 }
 
 /// Measurements of one phase.
 #[derive(Clone, Default, Debug)]
-pub struct Tally {
+pub(crate) struct Tally {
     /// Latencies of successful operations.
     pub latencies: Latencies,
     /// Number of items in the responses: keys, events.
@@ -68,7 +68,7 @@ pub struct Tally {
 
 impl Tally {
     /// Adds the measurements of another thread.
-    pub fn merge(&mut self, other: Tally) {
+    pub(crate) fn merge(&mut self, other: Tally) {
         self.latencies.merge(&other.latencies);
         self.items += other.items;
         self.bytes += other.bytes;
@@ -80,7 +80,7 @@ impl Tally {
     }
 
     /// Records a failure.
-    pub fn fail(&mut self, failure: Failure) {
+    pub(crate) fn fail(&mut self, failure: Failure) {
         self.errors += 1;
         self.failure.get_or_insert(failure);
     }
@@ -90,47 +90,47 @@ impl Tally {
 /// the hashes differ, one of them responded incorrectly. Covers [`Digest::OPERATIONS`] operations, so that runs of
 /// different length are comparable.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub struct Digest {
+pub(crate) struct Digest {
     sum: u64,
     operations: u64,
 }
 
 impl Digest {
     /// Number of operations that the hash covers.
-    pub const OPERATIONS: u64 = 64;
+    pub(crate) const OPERATIONS: u64 = 64;
 
     /// Returns whether the hash covers operation `number`.
-    pub fn covers(number: u64) -> bool {
+    pub(crate) fn covers(number: u64) -> bool {
         number < Self::OPERATIONS
     }
 
     /// Adds a response.
-    pub fn add(&mut self, number: u64, response: u64) {
+    pub(crate) fn add(&mut self, number: u64, response: u64) {
         self.sum = self.sum.wrapping_add(mix(response ^ mix(number + 1)));
         self.operations += 1;
     }
 
     /// Adds the hash of another thread.
-    pub fn merge(&mut self, other: Digest) {
+    pub(crate) fn merge(&mut self, other: Digest) {
         self.sum = self.sum.wrapping_add(other.sum);
         self.operations += other.operations;
     }
 
     /// Returns the hash as text, or `None` if operations are missing.
-    pub fn text(&self) -> Option<String> {
+    pub(crate) fn text(&self) -> Option<String> {
         (self.operations >= Self::OPERATIONS).then(|| format!("{:016x}", self.sum))
     }
 }
 
 /// Returns the FNV-1a hash of bytes. Unlike std's, it does not depend on the version of compiler and libraries.
-pub fn hash(bytes: &[u8]) -> u64 {
+pub(crate) fn hash(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)
     })
 }
 
 /// Mixes the bits of a number (the finalizer of SplitMix64).
-pub fn mix(mut value: u64) -> u64 {
+pub(crate) fn mix(mut value: u64) -> u64 {
     value = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
     value = (value ^ value >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     value = (value ^ value >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);

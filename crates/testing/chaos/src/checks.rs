@@ -20,7 +20,7 @@ const JOURNALS_LIMIT: u64 = 200 << 20;
 const READ_DELAY: Duration = Duration::from_millis(250);
 
 /// Checks the memory of all members again and again, and records its peak.
-pub async fn observe_memory(testbed: &Testbed, peak: &Cell<u64>) {
+pub(crate) async fn observe_memory(testbed: &Testbed, peak: &Cell<u64>) {
     loop {
         for member in testbed.members().filter(|member| !testbed.runs_etcd(*member)) {
             let bytes = testbed
@@ -47,7 +47,7 @@ fn anonymous_memory(pid: u32) -> Option<u64> {
 }
 
 /// Checks that the stores have freed the space of compacted history.
-pub fn disk(testbed: &Testbed) -> anyhow::Result<()> {
+pub(crate) fn disk(testbed: &Testbed) -> anyhow::Result<()> {
     for (member, host) in testbed.hosts.iter().enumerate() {
         let entries = std::fs::read_dir(host.data.join("member/store"))
             .into_iter()
@@ -79,7 +79,7 @@ fn size(path: &Path) -> u64 {
 }
 
 /// Checks that all members have the same keys and history.
-pub async fn hashes(testbed: &Testbed) -> anyhow::Result<()> {
+pub(crate) async fn hashes(testbed: &Testbed) -> anyhow::Result<()> {
     let newest = revision(testbed.client(0).get("0", None).await?.header());
     let mut hashes = Vec::new();
     for member in testbed.members() {
@@ -95,7 +95,7 @@ pub async fn hashes(testbed: &Testbed) -> anyhow::Result<()> {
 }
 
 /// Checks that each member has responded to every kind of request since a time. One holder is enough for the lock.
-pub fn served_since(record: &Record, members: usize, since: Duration) -> anyhow::Result<()> {
+pub(crate) fn served_since(record: &Record, members: usize, since: Duration) -> anyhow::Result<()> {
     for (member, request) in (0..members).flat_map(|member| {
         Request::value_variants()
             .iter()
@@ -118,7 +118,7 @@ pub fn served_since(record: &Record, members: usize, since: Duration) -> anyhow:
 }
 
 /// Checks that reads continue as soon as writes do. Both use one connection, so a busy machine slows them alike.
-pub fn read_delay(record: &Record) -> anyhow::Result<()> {
+pub(crate) fn read_delay(record: &Record) -> anyhow::Result<()> {
     let slow = |call: &&Call| {
         call.request == Request::Read && call.is_ok && call.time.end - call.time.start > READ_DELAY
     };
@@ -153,7 +153,7 @@ pub fn read_delay(record: &Record) -> anyhow::Result<()> {
 }
 
 /// Returns the longest wait for each kind of request: of all calls, and of those that no fault excuses.
-pub fn longest_waits(record: &Record) -> String {
+pub(crate) fn longest_waits(record: &Record) -> String {
     let describe = |request: &Request| {
         let calls = record.calls.iter().filter(|call| call.request == *request);
         let millis = |call: &Call| (call.time.end - call.time.start).as_millis();

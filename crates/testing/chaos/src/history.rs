@@ -8,11 +8,11 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// A fault can still affect calls for this long after its end.
-pub const AFTERMATH: Duration = Duration::from_secs(1);
+pub(crate) const AFTERMATH: Duration = Duration::from_secs(1);
 
 /// Promise that a run can find broken.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
-pub enum Check {
+pub(crate) enum Check {
     Linearizability,
     Writes,
     Transactions,
@@ -34,7 +34,7 @@ pub enum Check {
 
 /// The clients that may notice a fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Scope {
+pub(crate) enum Scope {
     /// Those of this member. The product promises to hide the fault from all others.
     Member(usize),
     Cluster,
@@ -45,7 +45,7 @@ pub enum Scope {
 
 /// Kind of request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
-pub enum Request {
+pub(crate) enum Request {
     Put,
     Txn,
     Read,
@@ -56,7 +56,7 @@ pub enum Request {
 
 /// Finished call of a client. Times count from the start of the run.
 #[derive(Clone, Debug)]
-pub struct Call {
+pub(crate) struct Call {
     pub request: Request,
     pub member: usize,
     pub time: Range<Duration>,
@@ -64,7 +64,7 @@ pub struct Call {
 }
 
 #[derive(Default)]
-pub struct Record {
+pub(crate) struct Record {
     pub timeline: Vec<(Duration, String)>,
     pub calls: Vec<Call>,
     pub violations: Vec<(Check, Duration, String)>,
@@ -72,7 +72,7 @@ pub struct Record {
 }
 
 /// The record, shared by clients and nemesis.
-pub struct History {
+pub(crate) struct History {
     origin: Instant,
     ignored: Vec<Check>,
     record: Mutex<Record>,
@@ -81,14 +81,14 @@ pub struct History {
 }
 
 /// Fault that lasts until this is dropped.
-pub struct ActiveFault {
+pub(crate) struct ActiveFault {
     history: Arc<History>,
     number: usize,
     text: String,
 }
 
 impl History {
-    pub fn new(ignored: &[Check]) -> Arc<History> {
+    pub(crate) fn new(ignored: &[Check]) -> Arc<History> {
         Arc::new(History {
             origin: Instant::now(),
             ignored: ignored.to_vec(),
@@ -97,20 +97,20 @@ impl History {
         })
     }
 
-    pub fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         self.origin.elapsed()
     }
 
-    pub fn record(&self) -> MutexGuard<'_, Record> {
+    pub(crate) fn record(&self) -> MutexGuard<'_, Record> {
         self.record.lock().expect("no panic while it was held")
     }
 
     /// Adds a line to the timeline.
-    pub fn note(&self, text: impl Display) {
+    pub(crate) fn note(&self, text: impl Display) {
         self.record().timeline.push((self.now(), text.to_string()));
     }
 
-    pub fn violation(&self, check: Check, text: impl Display) {
+    pub(crate) fn violation(&self, check: Check, text: impl Display) {
         if self.ignored.contains(&check) {
             return self.note(format!("ignored violation of {check:?}: {text}"));
         }
@@ -122,7 +122,7 @@ impl History {
     }
 
     /// Records a call that ends now.
-    pub fn call(&self, request: Request, member: usize, began: Duration, is_ok: bool) {
+    pub(crate) fn call(&self, request: Request, member: usize, began: Duration, is_ok: bool) {
         let time = began..self.now();
         self.record().calls.push(Call {
             request,
@@ -132,7 +132,7 @@ impl History {
         });
     }
 
-    pub fn begin(self: &Arc<History>, scope: Scope, text: impl Display) -> ActiveFault {
+    pub(crate) fn begin(self: &Arc<History>, scope: Scope, text: impl Display) -> ActiveFault {
         self.note(&text);
         let mut record = self.record();
         record.faults.push((scope, self.now()..Duration::MAX));
@@ -149,19 +149,19 @@ impl History {
     }
 
     /// Returns whether the faults since a time allow a request at a member to fail.
-    pub fn excuses_request(&self, member: usize, since: Duration) -> bool {
+    pub(crate) fn excuses_request(&self, member: usize, since: Duration) -> bool {
         excuses(&self.faults_since(since), member)
     }
 
     /// Returns whether the faults since a time allow a lease to end, although it was renewed at a member.
-    pub fn excuses_expiry(&self, member: usize, since: Duration) -> bool {
+    pub(crate) fn excuses_expiry(&self, member: usize, since: Duration) -> bool {
         let mut faults = self.faults_since(since);
         faults.retain(|scope| *scope != Scope::Load);
         excuses(&faults, member)
     }
 
     /// Records it as a fault if this process is not scheduled in time. The members then have the same trouble.
-    pub async fn observe_machine(self: Arc<History>) {
+    pub(crate) async fn observe_machine(self: Arc<History>) {
         loop {
             let began = self.now();
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -187,7 +187,7 @@ impl Record {
     }
 
     /// Returns whether faults allow a call to be slow or to fail.
-    pub fn excuses(&self, call: &Call) -> bool {
+    pub(crate) fn excuses(&self, call: &Call) -> bool {
         excuses(&self.faults_in(&call.time), call.member)
     }
 }
@@ -201,7 +201,7 @@ fn excuses(faults: &[Scope], member: usize) -> bool {
 
 impl ActiveFault {
     /// Returns whether this was the only fault since a time.
-    pub fn is_alone(&self, since: Duration) -> bool {
+    pub(crate) fn is_alone(&self, since: Duration) -> bool {
         self.history.faults_since(since).len() <= 1
     }
 }

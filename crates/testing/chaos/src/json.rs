@@ -6,11 +6,15 @@ use std::net::SocketAddr;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpStream;
 
-pub async fn call(host: SocketAddr, path: &str, body: Value) -> anyhow::Result<Value> {
+pub(crate) async fn call(host: SocketAddr, path: &str, body: Value) -> anyhow::Result<Value> {
     next_response(&mut post(host, path, body).await?).await
 }
 
-pub async fn post(host: SocketAddr, path: &str, body: Value) -> anyhow::Result<Lines<BufReader<TcpStream>>> {
+pub(crate) async fn post(
+    host: SocketAddr,
+    path: &str,
+    body: Value,
+) -> anyhow::Result<Lines<BufReader<TcpStream>>> {
     let (mut stream, body) = (TcpStream::connect(host).await?, body.to_string());
     let head = format!("POST /v3/{path} HTTP/1.1\r\nHost: {host}\r\nConnection: close");
     stream
@@ -20,7 +24,7 @@ pub async fn post(host: SocketAddr, path: &str, body: Value) -> anyhow::Result<L
 }
 
 /// Returns the status code of the response to `GET path`.
-pub async fn status_of(host: SocketAddr, path: &str) -> anyhow::Result<u16> {
+pub(crate) async fn status_of(host: SocketAddr, path: &str) -> anyhow::Result<u16> {
     let mut stream = TcpStream::connect(host).await?;
     let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
@@ -30,7 +34,7 @@ pub async fn status_of(host: SocketAddr, path: &str) -> anyhow::Result<u16> {
 }
 
 /// Skips headers and the sizes of chunks. The responses are small, so each is one line.
-pub async fn next_response(lines: &mut Lines<BufReader<TcpStream>>) -> anyhow::Result<Value> {
+pub(crate) async fn next_response(lines: &mut Lines<BufReader<TcpStream>>) -> anyhow::Result<Value> {
     loop {
         let line = lines.next_line().await?.context("end of the stream")?;
         if line.starts_with('{') {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// Returns a command that runs this program with the same arguments, in namespaces of its own.
-pub fn this_program(temporary: &Path) -> std::io::Result<Command> {
+pub(crate) fn this_program(temporary: &Path) -> std::io::Result<Command> {
     let mut command = Command::new("unshare");
     command
         .args(["--net", "--mount", "--pid", "--mount-proc", "--kill-child"])
@@ -16,7 +16,7 @@ pub fn this_program(temporary: &Path) -> std::io::Result<Command> {
 }
 
 /// Prepares the namespaces from inside.
-pub fn prepare() -> anyhow::Result<()> {
+pub(crate) fn prepare() -> anyhow::Result<()> {
     // Outside its own namespaces, a run would change the mounts and the network of the machine.
     anyhow::ensure!(
         std::process::id() == 1,

@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Runs clusters of real processes under random, overlapping faults, and checks what their clients saw. Needs root.
 #[derive(clap::Parser)]
 #[command(name = "quorate-chaos", args_conflicts_with_subcommands = true)]
-pub struct Options {
+pub(crate) struct Options {
     #[command(subcommand)]
     pub command: Option<Command>,
     /// One seed, or a range such as 0..100
@@ -71,7 +71,7 @@ pub struct Options {
 }
 
 #[derive(clap::Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Runs the same schedules on etcd, the last release and this build, and compares the outcomes
     Twin(TwinOptions),
     /// Sends heavy but valid requests to members under a memory limit
@@ -79,7 +79,7 @@ pub enum Command {
 }
 
 impl Options {
-    pub fn server(&self) -> PathBuf {
+    pub(crate) fn server(&self) -> PathBuf {
         let beside = || {
             std::env::current_exe()
                 .unwrap_or_default()
@@ -88,15 +88,15 @@ impl Options {
         self.server.clone().unwrap_or_else(beside)
     }
 
-    pub fn other_is_etcd(&self) -> bool {
+    pub(crate) fn other_is_etcd(&self) -> bool {
         self.other.as_ref().is_some_and(|other| other.ends_with("etcd"))
     }
 
-    pub fn pause(&self) -> Duration {
+    pub(crate) fn pause(&self) -> Duration {
         Duration::from_millis(self.pause_millis)
     }
 
-    pub fn heal_time(&self) -> Duration {
+    pub(crate) fn heal_time(&self) -> Duration {
         Duration::from_secs(self.heal_seconds)
     }
 }

@@ -7,7 +7,7 @@ use support::SplitMix64;
 
 /// Kind of fault. An unusual client counts as one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum Fault {
+pub(crate) enum Fault {
     Kill,
     KillAll,
     Stop,
@@ -116,7 +116,7 @@ const NEED_STEADY_POWER: [Fault; 5] = [
 
 impl Fault {
     /// Returns whether the fault needs a healthy cluster, because it would otherwise lose writes, or find no data.
-    pub fn is_exclusive(self) -> bool {
+    pub(crate) fn is_exclusive(self) -> bool {
         self.founds_again() || self == Fault::PowerCutInImport
     }
 
@@ -141,14 +141,14 @@ impl Fault {
 
 /// Storage engine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum Engine {
+pub(crate) enum Engine {
     Rocksdb,
     Fjall,
 }
 
 /// One fault of a run. Its targets depend on the roles of the members at that time.
 #[derive(Clone, Debug)]
-pub struct Step {
+pub(crate) struct Step {
     pub fault: Fault,
     /// Time after the previous step.
     pub after: Duration,
@@ -159,7 +159,7 @@ pub struct Step {
 
 /// Settings of a cluster.
 #[derive(Debug)]
-pub struct Shape {
+pub(crate) struct Shape {
     pub members: usize,
     /// Number of replicas, which follow the members.
     pub replicas: usize,
@@ -180,7 +180,7 @@ pub struct Shape {
 }
 
 /// Everything that a seed decides.
-pub struct Plan {
+pub(crate) struct Plan {
     pub shape: Shape,
     pub faults: Vec<Fault>,
     pub at_once: usize,
@@ -188,7 +188,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn new(options: &Options, seed: u64) -> Plan {
+    pub(crate) fn new(options: &Options, seed: u64) -> Plan {
         let mut random = SplitMix64(support::mix(seed));
         let members = options.members.unwrap_or(random.pick(&[3, 3, 3, 5])).into();
         let others = 1 + random.below((members as u64 - 1).max(1)) as usize;
@@ -255,11 +255,11 @@ impl Plan {
     }
 
     /// Returns whether the run has one of these faults.
-    pub fn has(&self, faults: &[Fault]) -> bool {
+    pub(crate) fn has(&self, faults: &[Fault]) -> bool {
         faults.iter().any(|fault| self.faults.contains(fault))
     }
 
-    pub fn has_power_cuts(&self) -> bool {
+    pub(crate) fn has_power_cuts(&self) -> bool {
         self.faults.iter().any(|fault| fault.is_power_cut())
     }
 }
@@ -288,7 +288,7 @@ fn subset(random: &mut SplitMix64, without: &[Fault]) -> Vec<Fault> {
 }
 
 /// Returns the items in random order.
-pub fn shuffled<T>(random: &mut SplitMix64, mut items: Vec<T>) -> Vec<T> {
+pub(crate) fn shuffled<T>(random: &mut SplitMix64, mut items: Vec<T>) -> Vec<T> {
     for last in (1..items.len()).rev() {
         items.swap(last, random.below(last as u64 + 1) as usize);
     }

@@ -36,7 +36,7 @@ struct Clients {
 }
 
 /// Runs a seed and prints its report. Returns the exit status.
-pub async fn run(options: Options, seed: u64) -> anyhow::Result<i32> {
+pub(crate) async fn run(options: Options, seed: u64) -> anyhow::Result<i32> {
     let plan = Plan::new(&options, seed);
     let description = format!(
         "{:?}, up to {} at once of {:?}",

@@ -20,15 +20,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-pub const QUOTA_BYTES: u64 = 32 << 20;
-pub const STORAGE_MEMORY_BYTES: u64 = 96 << 20;
-pub const CLIENT_MEMORY_BYTES: u64 = 32 << 20;
-pub const DISK_BYTES: u64 = 1 << 30;
+pub(crate) const QUOTA_BYTES: u64 = 32 << 20;
+pub(crate) const STORAGE_MEMORY_BYTES: u64 = 96 << 20;
+pub(crate) const CLIENT_MEMORY_BYTES: u64 = 32 << 20;
+pub(crate) const DISK_BYTES: u64 = 1 << 30;
 /// Pause between two looks at a condition.
-pub const POLL: Duration = Duration::from_millis(100);
+pub(crate) const POLL: Duration = Duration::from_millis(100);
 
 /// The machine of one member.
-pub struct Host {
+pub(crate) struct Host {
     pub client: Client,
     pub address: SocketAddr,
     pub entrances: Entrances,
@@ -59,18 +59,18 @@ pub struct Host {
 
 /// Number of faults that have some effect at present.
 #[derive(Default)]
-pub struct Counter(Cell<u32>);
+pub(crate) struct Counter(Cell<u32>);
 
 /// Counts until it is dropped.
-pub struct Counted<'a>(&'a Counter);
+pub(crate) struct Counted<'a>(&'a Counter);
 
 impl Counter {
-    pub fn add(&self) -> Counted<'_> {
+    pub(crate) fn add(&self) -> Counted<'_> {
         self.0.set(self.0.get() + 1);
         Counted(self)
     }
 
-    pub fn any(&self) -> bool {
+    pub(crate) fn any(&self) -> bool {
         self.0.get() > 0
     }
 }
@@ -81,7 +81,7 @@ impl Drop for Counted<'_> {
     }
 }
 
-pub struct Testbed {
+pub(crate) struct Testbed {
     pub options: Options,
     pub plan: Plan,
     pub history: Arc<History>,
@@ -92,7 +92,7 @@ pub struct Testbed {
 }
 
 /// Runs a command to its end.
-pub fn run(command: &mut Command) -> anyhow::Result<()> {
+pub(crate) fn run(command: &mut Command) -> anyhow::Result<()> {
     let output = command.output().with_context(|| format!("{command:?}"))?;
     ensure!(
         output.status.success(),
@@ -104,7 +104,7 @@ pub fn run(command: &mut Command) -> anyhow::Result<()> {
 
 impl Testbed {
     /// Prepares the members. The process must have its own network and mount namespaces.
-    pub async fn new(options: Options, plan: Plan) -> anyhow::Result<Testbed> {
+    pub(crate) async fn new(options: Options, plan: Plan) -> anyhow::Result<Testbed> {
         let (size, is_secure) = (plan.shape.members + plan.shape.replicas, plan.shape.is_secure);
         let mut cluster = Setup::default().secure(is_secure, is_secure).prepare(size);
         let network = Network::around(&mut cluster).map_err(anyhow::Error::msg)?;
@@ -144,29 +144,29 @@ impl Testbed {
         })
     }
 
-    pub fn members(&self) -> std::ops::Range<usize> {
+    pub(crate) fn members(&self) -> std::ops::Range<usize> {
         0..self.hosts.len()
     }
 
-    pub fn others(&self, member: usize) -> Vec<usize> {
+    pub(crate) fn others(&self, member: usize) -> Vec<usize> {
         self.members().filter(|other| *other != member).collect()
     }
 
-    pub fn member(&self, member: usize) -> RefMut<'_, Member> {
+    pub(crate) fn member(&self, member: usize) -> RefMut<'_, Member> {
         RefMut::map(self.cluster.borrow_mut(), |cluster| &mut cluster.members[member])
     }
 
-    pub fn client(&self, member: usize) -> Client {
+    pub(crate) fn client(&self, member: usize) -> Client {
         self.hosts[member].client.clone()
     }
 
     /// Returns a command that runs a program beside the server.
-    pub fn program(&self, name: &str) -> Command {
+    pub(crate) fn program(&self, name: &str) -> Command {
         Command::new(self.options.server().with_file_name(name))
     }
 
     /// Returns a command that runs `quoratectl` against some members.
-    pub fn quoratectl(&self, members: impl IntoIterator<Item = usize>) -> Command {
+    pub(crate) fn quoratectl(&self, members: impl IntoIterator<Item = usize>) -> Command {
         let endpoints = Vec::from_iter(members.into_iter().map(|member| self.member(member).endpoint()));
         let mut command = self.program("quoratectl");
         command.args(["--endpoints", &endpoints.join(",")]);
@@ -174,20 +174,20 @@ impl Testbed {
         command
     }
 
-    pub fn runs_etcd(&self, member: usize) -> bool {
+    pub(crate) fn runs_etcd(&self, member: usize) -> bool {
         self.hosts[member].runs_other.get() && self.options.other_is_etcd()
     }
 
-    pub fn is_running(&self, member: usize) -> bool {
+    pub(crate) fn is_running(&self, member: usize) -> bool {
         self.member(member).pid().is_some()
     }
 
-    pub fn set_flag(&self, member: usize, name: &str, value: impl std::fmt::Display) {
+    pub(crate) fn set_flag(&self, member: usize, name: &str, value: impl std::fmt::Display) {
         self.member(member)
             .replace_flag(name, &[format!("--{name}={value}")]);
     }
 
-    pub fn signal(&self, member: usize, signal: Signal) {
+    pub(crate) fn signal(&self, member: usize, signal: Signal) {
         if let Some(pid) = self
             .member(member)
             .pid()
@@ -198,7 +198,7 @@ impl Testbed {
     }
 
     /// Kills a member, and keeps it down until the result is dropped.
-    pub fn kill(&self, member: usize) -> Counted<'_> {
+    pub(crate) fn kill(&self, member: usize) -> Counted<'_> {
         self.notice_exit(member);
         if self.is_running(member) {
             self.member(member).kill();
@@ -208,7 +208,7 @@ impl Testbed {
     }
 
     /// Cuts the power of several members at once. Keeps them down until the result is dropped.
-    pub fn cut_power(&self, members: &[usize], loss: Loss) -> Vec<Counted<'_>> {
+    pub(crate) fn cut_power(&self, members: &[usize], loss: Loss) -> Vec<Counted<'_>> {
         let disks = members
             .iter()
             .map(|member| self.hosts[*member].loop_disk.as_ref());
@@ -230,7 +230,7 @@ impl Testbed {
     }
 
     /// Sends SIGTERM, and kills the member if it does not stop. Keeps it down until the result is dropped.
-    pub async fn stop(&self, member: usize) -> Counted<'_> {
+    pub(crate) async fn stop(&self, member: usize) -> Counted<'_> {
         let _held = (self.hosts[member].down.add(), self.hosts[member].may_exit.add());
         self.signal(member, Signal::TERM);
         let stopped = async {
@@ -243,7 +243,7 @@ impl Testbed {
     }
 
     /// Starts each member that is down without a reason.
-    pub async fn supervise(&self) {
+    pub(crate) async fn supervise(&self) {
         loop {
             for (member, host) in self.hosts.iter().enumerate() {
                 self.notice_exit(member);
@@ -344,7 +344,7 @@ impl Testbed {
     }
 
     /// Returns the last error in the log of a member, or else its last line.
-    pub fn last_error(&self, member: usize) -> String {
+    pub(crate) fn last_error(&self, member: usize) -> String {
         let log = self.member(member).log();
         let is_error =
             |line: &&str| line.starts_with(r#"{"level":"error""#) || line.starts_with(r#"{"level":"fatal""#);
@@ -361,12 +361,12 @@ impl Testbed {
             .collect()
     }
 
-    pub async fn status(&self, member: usize) -> Option<StatusResponse> {
+    pub(crate) async fn status(&self, member: usize) -> Option<StatusResponse> {
         timeout(3 * POLL, self.client(member).status()).await.ok()?.ok()
     }
 
     /// Returns the member that leads in the highest term, as far as the members respond.
-    pub async fn leader(&self) -> Option<usize> {
+    pub(crate) async fn leader(&self) -> Option<usize> {
         let states = futures::future::join_all(self.members().map(|member| self.status(member))).await;
         let leaders = states.into_iter().enumerate().filter_map(|(member, status)| {
             let status = status?;
@@ -376,12 +376,12 @@ impl Testbed {
     }
 
     /// Returns whether a member responds to a linearizable read.
-    pub async fn serves(&self, member: usize) -> bool {
+    pub(crate) async fn serves(&self, member: usize) -> bool {
         let mut client = self.client(member);
         self.is_running(member) && matches!(timeout(20 * POLL, client.get("0", None)).await, Ok(Ok(_)))
     }
 
-    pub async fn wait_serving(&self, members: impl IntoIterator<Item = usize>) {
+    pub(crate) async fn wait_serving(&self, members: impl IntoIterator<Item = usize>) {
         for member in members {
             while !self.serves(member).await {
                 sleep(POLL).await;

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-pub const INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const INTERVAL: Duration = Duration::from_secs(2);
 /// Time for which the clients of a healthy cluster may fail. The manual promises ten seconds.
 const GRACE: Duration = Duration::from_secs(12);
 
 /// The overview of one member.
-pub struct Verdict(Value);
+pub(crate) struct Verdict(Value);
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
@@ -20,7 +20,7 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 
 impl Verdict {
     /// Returns `None` for etcd, and for a member that does not respond.
-    pub async fn ask(address: SocketAddr) -> Option<Verdict> {
+    pub(crate) async fn ask(address: SocketAddr) -> Option<Verdict> {
         let call = json::call(address, "console/overview", serde_json::json!({}));
         tokio::time::timeout(2 * INTERVAL, call)
             .await
@@ -30,7 +30,7 @@ impl Verdict {
     }
 
     /// Returns the client addresses of the members that it is about.
-    pub fn members(&self) -> impl Iterator<Item = Option<SocketAddr>> {
+    pub(crate) fn members(&self) -> impl Iterator<Item = Option<SocketAddr>> {
         items(&self.0["members"]).map(|member| {
             member["client_urls"][0]
                 .as_str()?
@@ -74,7 +74,7 @@ impl Verdict {
 
     /// Fails if it reports an outage. The size of the cluster, its versions, its neighbours and this machine's free space
     /// remain problems after all faults.
-    pub fn check_healed(&self) -> anyhow::Result<()> {
+    pub(crate) fn check_healed(&self) -> anyhow::Result<()> {
         let mut findings = items(&self.0["health"]).flat_map(|health| items(&health["findings"]));
         let is_healed = findings
             .all(|finding| finding["kind"] == "DIVERGED_PEER" || finding["kind"] == "SPLIT_BRAIN")
@@ -92,14 +92,14 @@ impl Verdict {
 
 /// Times count from any fixed start.
 #[derive(Default)]
-pub struct Verdicts {
+pub(crate) struct Verdicts {
     healthy_since: BTreeMap<SocketAddr, Duration>,
     /// The ends of the writes that have failed at a member since its last success.
     failures: BTreeMap<SocketAddr, Vec<Duration>>,
 }
 
 impl Verdicts {
-    pub fn note_write(&mut self, member: SocketAddr, is_ok: bool, now: Duration) {
+    pub(crate) fn note_write(&mut self, member: SocketAddr, is_ok: bool, now: Duration) {
         let failures = self.failures.entry(member).or_default();
         if is_ok {
             failures.clear()
@@ -109,7 +109,7 @@ impl Verdicts {
     }
 
     /// Fails if `judge` has called a member healthy whose writes kept failing meanwhile.
-    pub fn note_verdict(
+    pub(crate) fn note_verdict(
         &mut self,
         judge: SocketAddr,
         verdict: Option<Verdict>,
@@ -139,7 +139,7 @@ impl Verdicts {
     }
 
     /// Ends the samples of a member, for example because it is stopped.
-    pub fn forget(&mut self, member: SocketAddr) {
+    pub(crate) fn forget(&mut self, member: SocketAddr) {
         self.healthy_since.remove(&member);
         self.failures.remove(&member);
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// Timeout of every wait in a test.
-pub const TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Members of one cluster, running or stopped. On drop, all processes are killed and all files deleted.
 pub struct Cluster {

@@ -9,7 +9,7 @@ use wal::{Dir, File};
 
 /// Files in memory. Clones share them.
 #[derive(Clone, Default)]
-pub struct PlainDir {
+pub(crate) struct PlainDir {
     files: Arc<Mutex<BTreeMap<String, Arc<PlainFile>>>>,
 }
 

@@ -15,10 +15,10 @@ use storage::memory::MemoryBackend;
 use watch::Hub;
 
 /// Number of requests that are applied and committed together. A busy member has groups of about this size.
-pub const GROUP: usize = 100;
+pub(crate) const GROUP: usize = 100;
 
 /// A state machine and its watchers.
-pub struct Member {
+pub(crate) struct Member {
     machine: StateMachine,
     hub: Hub,
     index: u64,
@@ -27,7 +27,7 @@ pub struct Member {
 
 impl Member {
     /// Creates a member with an empty store.
-    pub fn new() -> Result<Member, Failure> {
+    pub(crate) fn new() -> Result<Member, Failure> {
         let options = state_machine::Options {
             cluster: ClusterId(1),
             quota_bytes: Some(2 << 30),
@@ -47,19 +47,19 @@ impl Member {
     }
 
     /// Returns the hub of the watchers.
-    pub fn hub(&self) -> &Hub {
+    pub(crate) fn hub(&self) -> &Hub {
         &self.hub
     }
 
     /// Decodes, validates and applies a put. The encoded proposal is decoded again, as from the log.
-    pub fn put(&mut self, request: Bytes) -> Result<(), Failure> {
+    pub(crate) fn put(&mut self, request: Bytes) -> Result<(), Failure> {
         let request = pb::PutRequest::decode(request)?;
         validate::put(&request)?;
         self.propose(Request::Put(request))
     }
 
     /// Decodes, validates and applies a transaction, like [`Member::put`].
-    pub fn txn(&mut self, request: Bytes) -> Result<(), Failure> {
+    pub(crate) fn txn(&mut self, request: Bytes) -> Result<(), Failure> {
         let request = pb::TxnRequest::decode(request)?;
         validate::txn(&request, 128)?;
         self.propose(Request::Txn(request))
@@ -80,14 +80,14 @@ impl Member {
     }
 
     /// Commits the group and returns its changes. [`Member::encode_responses`] must follow.
-    pub fn commit(&mut self) -> Result<Vec<Arc<RevisionChanges>>, Failure> {
+    pub(crate) fn commit(&mut self) -> Result<Vec<Arc<RevisionChanges>>, Failure> {
         let changes = self.machine.commit()?;
         black_box(self.machine.take_stats());
         Ok(changes)
     }
 
     /// Encodes the responses of the group.
-    pub fn encode_responses(&mut self) {
+    pub(crate) fn encode_responses(&mut self) {
         for response in self.responses.drain(..) {
             match response {
                 Response::Put(mut response) => {
@@ -104,7 +104,7 @@ impl Member {
     }
 
     /// Serves a read of one key, from the encoded request to the encoded response.
-    pub fn get(&self, request: Bytes) -> Result<(), Failure> {
+    pub(crate) fn get(&self, request: Bytes) -> Result<(), Failure> {
         let request = pb::RangeRequest::decode(request)?;
         validate::range(&request)?;
         let mut response = self.machine.applied_state().store.view().range(&request)?;
@@ -114,7 +114,7 @@ impl Member {
     }
 
     /// Serves a read of many keys, like [`Member::get`]. Their stored bytes are copied between the other fields.
-    pub fn range(&self, request: Bytes) -> Result<(), Failure> {
+    pub(crate) fn range(&self, request: Bytes) -> Result<(), Failure> {
         let request = pb::RangeRequest::decode(request)?;
         validate::range(&request)?;
         let range = self.machine.applied_state().store.view().range_wire(&request)?;
@@ -131,7 +131,7 @@ impl Member {
 }
 
 /// Adds the fields to the header that the gateway sets.
-pub fn fill(header: &mut Option<pb::ResponseHeader>) {
+pub(crate) fn fill(header: &mut Option<pb::ResponseHeader>) {
     let header = header.get_or_insert_default();
     header.cluster_id = 0xcdf8_181e_3277_a000;
     header.member_id = 0x8e9e_05c5_2164_6940;

@@ -14,10 +14,10 @@ use std::task::{Context, Poll, Waker};
 use wal::{Record, Wal};
 
 /// Any error. None is expected.
-pub type Failure = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// An operation that can be counted.
-pub struct Operation {
+pub(crate) struct Operation {
     /// Name on the command line and in ceilings.txt.
     pub name: &'static str,
     /// Description in the help.
@@ -27,7 +27,7 @@ pub struct Operation {
 }
 
 /// All operations.
-pub const ALL: &[Operation] = &[
+pub(crate) const ALL: &[Operation] = &[
     Operation {
         name: "put",
         about: "a put of 256 bytes over one of 5,000 keys, in groups of 100, without watchers",

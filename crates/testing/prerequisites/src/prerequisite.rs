@@ -26,7 +26,7 @@ static HAS_MOUNTS: LazyLock<bool> = LazyLock::new(|| {
 
 /// Something that a test needs, and that a machine may lack.
 #[derive(PartialEq, Eq, Debug)]
-pub enum Prerequisite {
+pub(crate) enum Prerequisite {
     /// An environment variable, with a description of its value. If the value is wrong, the test runs and fails.
     Variable {
         name: String,
@@ -43,7 +43,7 @@ pub enum Prerequisite {
 
 impl Prerequisite {
     /// Parses an argument of the attribute.
-    pub fn parse(word: &str) -> Result<Prerequisite, String> {
+    pub(crate) fn parse(word: &str) -> Result<Prerequisite, String> {
         let variable = |name: &str, value| Prerequisite::Variable {
             name: name.to_owned(),
             value,
@@ -73,7 +73,7 @@ impl Prerequisite {
     }
 
     /// Returns the environment variable that provides it, if there is one.
-    pub fn variable(&self) -> Option<&str> {
+    pub(crate) fn variable(&self) -> Option<&str> {
         match self {
             Prerequisite::Variable { name, .. } => Some(name),
             Prerequisite::ExclusiveMachine => Some("QUORATE_ALONE"),
@@ -82,7 +82,7 @@ impl Prerequisite {
     }
 
     /// Returns whether this machine has it.
-    pub fn is_present(&self) -> bool {
+    pub(crate) fn is_present(&self) -> bool {
         match self {
             Prerequisite::Variable { .. } | Prerequisite::ExclusiveMachine => {
                 self.variable().is_some_and(is_set)
@@ -117,7 +117,7 @@ impl fmt::Display for Prerequisite {
 }
 
 /// Returns whether an environment variable is set and not empty.
-pub fn is_set(variable: &str) -> bool {
+pub(crate) fn is_set(variable: &str) -> bool {
     std::env::var_os(variable).is_some_and(|value| !value.is_empty())
 }
 

@@ -1,7 +1,7 @@
 //! Sets of members, configurations and their quorums.
 
 /// Position of a member. Worlds and traces name the members `a`, `b` and so on.
-pub type Id = usize;
+pub(crate) type Id = usize;
 
 /// Set of members.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]

@@ -16,7 +16,7 @@ pub enum Step {
 }
 
 /// Returns H: no member has committed more in the term of this leader.
-pub fn read_index(world: &World, state: &State, leader: Id) -> Index {
+pub(crate) fn read_index(world: &World, state: &State, leader: Id) -> Index {
     let Member {
         commit, grant_sent, ..
     } = state.members[leader];
@@ -29,7 +29,7 @@ pub fn read_index(world: &World, state: &State, leader: Id) -> Index {
 }
 
 /// Offers every step that the member can take.
-pub fn steps(world: &World, state: &State, id: Id, offer: &mut impl FnMut(Step)) {
+pub(crate) fn steps(world: &World, state: &State, id: Id, offer: &mut impl FnMut(Step)) {
     let member = &state.members[id];
     if member.is_leader {
         let index = match world.has(Bug::GrantBeforeLeaderSync) {
@@ -88,7 +88,7 @@ fn early_commit(world: &World, follower: &Member, grant: Index) -> Option<Index>
 }
 
 /// Takes a step that [`steps`] has offered.
-pub fn take(world: &World, state: &mut State, id: Id, step: Step) {
+pub(crate) fn take(world: &World, state: &mut State, id: Id, step: Step) {
     match step {
         Step::Grant(index) => {
             for follower in state.ids() {
@@ -102,7 +102,7 @@ pub fn take(world: &World, state: &mut State, id: Id, step: Step) {
 }
 
 /// Puts a grant into the network.
-pub fn send(state: &mut State, leader: Id, follower: Id, index: Index) {
+pub(crate) fn send(state: &mut State, leader: Id, follower: Id, index: Index) {
     let Member { term, grant_sent, .. } = state.members[leader];
     state.members[leader].grant_sent = grant_sent.max(index);
     let highest = &mut state.members[follower].grants[term];
@@ -110,7 +110,7 @@ pub fn send(state: &mut State, leader: Id, follower: Id, index: Index) {
 }
 
 /// Removes grants for entries that their leader has committed, and grants that the term check will reject.
-pub fn discard_obsolete(world: &World, state: &mut State) {
+pub(crate) fn discard_obsolete(world: &World, state: &mut State) {
     for term in FIRST_TERM..=state.last_term {
         let commit = state
             .leader(term)

@@ -10,7 +10,7 @@ use crate::{grants, reads};
 /// Returns whether the member renews the lease, once it has confirmed its leadership.
 ///
 /// If it finds a revocation, it waits until that is applied or the term ends. The renewal fails in both cases.
-pub fn renews(world: &World, state: &State, id: Id) -> bool {
+pub(crate) fn renews(world: &World, state: &State, id: Id) -> bool {
     let member = &state.members[id];
     let index = match world.has(Bug::RenewalAtCommitIndex) {
         true => member.commit,
@@ -22,7 +22,7 @@ pub fn renews(world: &World, state: &State, id: Id) -> bool {
 }
 
 /// Returns the entries that a renewal must respect, if the member can confirm its leadership now.
-pub fn confirmed_entries(world: &World, state: &State, id: Id) -> Option<Log> {
+pub(crate) fn confirmed_entries(world: &World, state: &State, id: Id) -> Option<Log> {
     // The leader lease ends before the next election.
     if state.members[id].term == state.last_term {
         return Some(state.committed);

@@ -1,12 +1,12 @@
 //! Logs, packed into one word because the checker copies and hashes millions of them.
 
 /// Position in a log. The first entry has the index 1.
-pub type Index = u8;
+pub(crate) type Index = u8;
 /// Raft's term.
-pub type Term = u8;
+pub(crate) type Term = u8;
 
 /// Term of the first leader, and of the committed entry at index 0 with which every log begins.
-pub const FIRST_TERM: Term = 1;
+pub(crate) const FIRST_TERM: Term = 1;
 
 /// Content of an entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -21,14 +21,14 @@ pub enum Payload {
 
 /// Up to eight entries. Each is one byte, with the term in its lowest three bits.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub struct Log(u64);
+pub(crate) struct Log(u64);
 
 impl Log {
-    pub fn bits(self) -> u64 {
+    pub(crate) fn bits(self) -> u64 {
         self.0
     }
 
-    pub fn last_index(self) -> Index {
+    pub(crate) fn last_index(self) -> Index {
         (u64::BITS - self.0.leading_zeros()).div_ceil(8) as Index
     }
 
@@ -37,7 +37,7 @@ impl Log {
     }
 
     /// Returns the term of an entry, or 0 beyond the end.
-    pub fn term(self, index: Index) -> Term {
+    pub(crate) fn term(self, index: Index) -> Term {
         if index == 0 {
             FIRST_TERM
         } else {
@@ -45,7 +45,7 @@ impl Log {
         }
     }
 
-    pub fn payload(self, index: Index) -> Payload {
+    pub(crate) fn payload(self, index: Index) -> Payload {
         match self.byte(index) >> 3 {
             0 => Payload::Write,
             1 => Payload::Revocation,
@@ -53,7 +53,7 @@ impl Log {
         }
     }
 
-    pub fn push(&mut self, term: Term, payload: Payload) {
+    pub(crate) fn push(&mut self, term: Term, payload: Payload) {
         let code = match payload {
             Payload::Write => 0,
             Payload::Revocation => 1,
@@ -65,26 +65,26 @@ impl Log {
     }
 
     /// Returns the entries up to `index`.
-    pub fn prefix(self, index: Index) -> Log {
+    pub(crate) fn prefix(self, index: Index) -> Log {
         Log(self.0 & !u64::MAX.unbounded_shl(8 * u32::from(index)))
     }
 
     /// Returns the last index up to which both logs have the same entries.
-    pub fn matching(self, other: Log) -> Index {
+    pub(crate) fn matching(self, other: Log) -> Index {
         (((self.0 ^ other.0).trailing_zeros() / 8) as Index).min(self.last_index())
     }
 
-    pub fn starts_with(self, other: Log) -> bool {
+    pub(crate) fn starts_with(self, other: Log) -> bool {
         self.prefix(other.last_index()) == other
     }
 
     /// Returns the key by which a voter compares logs.
-    pub fn recency(self) -> (Term, Index) {
+    pub(crate) fn recency(self) -> (Term, Index) {
         (self.term(self.last_index()), self.last_index())
     }
 
     /// Returns the configuration change at `index`, if that entry is one.
-    pub fn change(self, index: Index) -> Option<u8> {
+    pub(crate) fn change(self, index: Index) -> Option<u8> {
         match index {
             0 => None,
             _ => (self.byte(index) >> 3).checked_sub(2),
@@ -92,7 +92,7 @@ impl Log {
     }
 
     /// Returns the index of the last configuration change, or 0.
-    pub fn last_change(self) -> Index {
+    pub(crate) fn last_change(self) -> Index {
         let mut index = self.last_index();
         while index > 0 && self.change(index).is_none() {
             index -= 1;
@@ -102,11 +102,11 @@ impl Log {
 
     /// Returns the index of the last configuration change but one, or 0. It is committed, because a leader has
     /// appended another change.
-    pub fn previous_change(self) -> Index {
+    pub(crate) fn previous_change(self) -> Index {
         self.prefix(self.last_change().saturating_sub(1)).last_change()
     }
 
-    pub fn has_revocation(self) -> bool {
+    pub(crate) fn has_revocation(self) -> bool {
         (1..=self.last_index()).any(|index| self.payload(index) == Payload::Revocation)
     }
 }

@@ -73,7 +73,7 @@ fn respects_revocation(world: &World, state: &State) -> bool {
 }
 
 /// Returns the property that is discovered when a search reaches the goal.
-pub fn reaches(goal: Goal) -> Property<World> {
+pub(crate) fn reaches(goal: Goal) -> Property<World> {
     let sometimes = Property::<World>::sometimes;
     match goal {
         Goal::EarlyCommit => sometimes("early commit", |_, it| is_ahead(it, |_| true)),

@@ -39,7 +39,7 @@ pub enum Step {
 }
 
 /// Offers every step that the member can take.
-pub fn steps(world: &World, state: &State, id: Id, offer: &mut impl FnMut(Step)) {
+pub(crate) fn steps(world: &World, state: &State, id: Id, offer: &mut impl FnMut(Step)) {
     let member = &state.members[id];
     if member.is_leader {
         leader_steps(world, state, id, offer);
@@ -165,7 +165,7 @@ fn elections(world: &World, state: &State, id: Id, offer: &mut impl FnMut(Step))
 }
 
 /// Takes a step that [`steps`] has offered.
-pub fn take(world: &World, state: &mut State, id: Id, step: Step) {
+pub(crate) fn take(world: &World, state: &mut State, id: Id, step: Step) {
     let member = &mut state.members[id];
     let sent = &mut state.sent[member.term];
     match step {
@@ -255,7 +255,7 @@ fn sync(state: &mut State, id: Id) {
 }
 
 /// Removes messages that cannot have an effect any more, so that they do not tell states apart.
-pub fn discard_obsolete(state: &mut State) {
+pub(crate) fn discard_obsolete(state: &mut State) {
     for term in FIRST_TERM..=state.last_term {
         let commit = state.leader(term).map(|leader| state.members[leader].commit);
         for member in state.members.iter_mut() {

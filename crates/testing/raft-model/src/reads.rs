@@ -26,7 +26,7 @@ pub enum Step {
 }
 
 /// Offers every step that the member can take.
-pub fn steps(world: &World, state: &State, id: Id, offer: &mut impl FnMut(Step)) {
+pub(crate) fn steps(world: &World, state: &State, id: Id, offer: &mut impl FnMut(Step)) {
     let member = &state.members[id];
     let Some(read) = state.read else {
         return offer(Step::Begin);
@@ -68,7 +68,7 @@ pub fn steps(world: &World, state: &State, id: Id, offer: &mut impl FnMut(Step))
 }
 
 /// Returns whether a quorum has echoed the heartbeats that this leader has sent for the read.
-pub fn is_confirmed(world: &World, state: &State, leader: Id) -> bool {
+pub(crate) fn is_confirmed(world: &World, state: &State, leader: Id) -> bool {
     let leader = &state.members[leader];
     state.read.is_some_and(|read| {
         read.stage == Stage::Confirming
@@ -78,7 +78,7 @@ pub fn is_confirmed(world: &World, state: &State, leader: Id) -> bool {
 }
 
 /// Takes a step that [`steps`] has offered.
-pub fn take(world: &World, state: &mut State, id: Id, step: Step) {
+pub(crate) fn take(world: &World, state: &mut State, id: Id, step: Step) {
     let member = state.members[id];
     // Terms only grow, so no other member can send this term from now on.
     let witnesses = state.select(|_, other| other.term <= member.term);
@@ -146,7 +146,7 @@ fn is_accepted(world: &World, state: &State, read: &Read) -> bool {
 }
 
 /// Returns the proof of the answer and the lowest commit index of the reader, if it can serve the read now.
-pub fn served(world: &World, state: &State) -> Option<(Proof, Index)> {
+pub(crate) fn served(world: &World, state: &State) -> Option<(Proof, Index)> {
     let read = state.read?;
     let Stage::Answered { proof, .. } = read.stage else {
         return None;
@@ -166,7 +166,7 @@ pub fn served(world: &World, state: &State) -> Option<(Proof, Index)> {
 }
 
 /// Ends a read whose answer cannot violate a property any more. The properties have seen the answer once by then.
-pub fn discard_harmless(state: &mut State) {
+pub(crate) fn discard_harmless(state: &mut State) {
     if let Some(read) = state.read
         && let Stage::Answered { commit, .. } = read.stage
         && read.index >= read.must_see
@@ -177,7 +177,7 @@ pub fn discard_harmless(state: &mut State) {
 }
 
 /// Ends a read that cannot get an acceptable answer. Its next attempt is a new read, which must see at least as much.
-pub fn discard_obsolete(world: &World, state: &mut State) {
+pub(crate) fn discard_obsolete(world: &World, state: &mut State) {
     let Some(read) = state.read else { return };
     let is_rejected = state.members[read.reader].term > read.term && !world.has(Bug::AnswerTermUnchecked);
     let is_obsolete = match read.stage {

@@ -11,7 +11,7 @@ const TERMS_MAX: usize = 4;
 
 /// One value for each term.
 #[derive(Clone, Copy, PartialEq, Default, Debug)]
-pub struct PerTerm<T>([T; TERMS_MAX]);
+pub(crate) struct PerTerm<T>([T; TERMS_MAX]);
 
 impl<T> std::ops::Index<Term> for PerTerm<T> {
     type Output = T;
@@ -29,7 +29,7 @@ impl<T> std::ops::IndexMut<Term> for PerTerm<T> {
 
 /// Memory and disk of a member, and the messages that only concern this member.
 #[derive(Clone, Copy, PartialEq, Default, Debug)]
-pub struct Member {
+pub(crate) struct Member {
     /// Members of one class are interchangeable.
     class: u8,
     pub term: Term,
@@ -52,12 +52,12 @@ pub struct Member {
 }
 
 impl Member {
-    pub fn durable(&self) -> Index {
+    pub(crate) fn durable(&self) -> Index {
         self.log.matching(self.disk)
     }
 
     /// Returns the term of an entry, or 0 if it is compacted or missing.
-    pub fn term_at(&self, index: Index) -> Term {
+    pub(crate) fn term_at(&self, index: Index) -> Term {
         if index < self.snapshot {
             0
         } else {
@@ -65,15 +65,15 @@ impl Member {
         }
     }
 
-    pub fn configuration(&self, world: &World) -> Configuration {
+    pub(crate) fn configuration(&self, world: &World) -> Configuration {
         world.configuration(self.log, self.applied_change)
     }
 
-    pub fn has_committed_in_term(&self) -> bool {
+    pub(crate) fn has_committed_in_term(&self) -> bool {
         self.term_at(self.commit) == self.term
     }
 
-    pub fn has_pending_change(&self) -> bool {
+    pub(crate) fn has_pending_change(&self) -> bool {
         self.log.last_change() > self.applied_change
     }
 
@@ -113,7 +113,7 @@ impl Member {
 
 /// All members of a world, without an allocation.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct Cluster {
+pub(crate) struct Cluster {
     members: [Member; MEMBERS_MAX],
     size: usize,
 }
@@ -134,7 +134,7 @@ impl DerefMut for Cluster {
 
 /// Appends and snapshots of one term. The network can deliver any of them at any time, also after a crash of the leader.
 #[derive(Clone, Copy, PartialEq, Default, Debug)]
-pub struct Sent {
+pub(crate) struct Sent {
     /// Empty before the election, and when no member can receive these messages any more.
     pub leader: Members,
     pub log: Log,
@@ -145,7 +145,7 @@ pub struct Sent {
 
 /// Means by which an answer proves that no later leader was elected before the read began.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Proof {
+pub(crate) enum Proof {
     /// The leader and the reader are a quorum.
     Partner,
     /// A quorum has echoed a heartbeat.
@@ -156,7 +156,7 @@ pub enum Proof {
 
 /// Progress of a read.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Stage {
+pub(crate) enum Stage {
     /// The request is in the network.
     Requested,
     /// The leader waits for echoes, and for the commit of the read index.
@@ -167,7 +167,7 @@ pub enum Stage {
 
 /// The read that the properties observe.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct Read {
+pub(crate) struct Read {
     pub reader: Id,
     /// Highest index that any member had committed when the read began. Hidden from the rules.
     pub must_see: Index,
@@ -184,7 +184,7 @@ pub struct Read {
 
 /// Violations that only the step which causes them can see.
 #[derive(Clone, Copy, PartialEq, Default, Hash, Debug)]
-pub struct Violations {
+pub(crate) struct Violations {
     pub different_commits: bool,
     pub incomplete_leader: bool,
     pub early_removal: bool,

@@ -7,7 +7,7 @@ use state_machine::validate;
 
 /// Request of a client.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Call {
+pub(crate) enum Call {
     /// Reads keys.
     Range(pb::RangeRequest),
     /// Writes a key.
@@ -49,7 +49,7 @@ pub enum Call {
 
 /// User that makes a request. Real members take the name from a token.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct User {
+pub(crate) struct User {
     /// Name; empty for an anonymous caller.
     pub name: String,
     /// Auth revision in the token. 0 stands for a simple token, which always has the member's current revision.
@@ -58,12 +58,12 @@ pub struct User {
 
 impl User {
     /// Returns the user with all permissions.
-    pub fn root() -> User {
+    pub(crate) fn root() -> User {
         User::named("root")
     }
 
     /// Returns a user with a simple token.
-    pub fn named(name: &str) -> User {
+    pub(crate) fn named(name: &str) -> User {
         User {
             name: name.to_owned(),
             revision: 0,
@@ -71,7 +71,7 @@ impl User {
     }
 
     /// Returns the caller as `node` sees it now.
-    pub fn caller(&self, node: &Handle) -> Caller {
+    pub(crate) fn caller(&self, node: &Handle) -> Caller {
         if self.name.is_empty() {
             return Caller::anonymous();
         }
@@ -88,7 +88,7 @@ impl User {
 
 /// Response of a member.
 #[derive(Clone, PartialEq, Debug)]
-pub enum CallResponse {
+pub(crate) enum CallResponse {
     /// Response to a range.
     Range(pb::RangeResponse),
     /// Response to a put.
@@ -114,7 +114,7 @@ pub enum CallResponse {
 }
 
 /// Executes a call on a member on behalf of `caller`.
-pub async fn serve(node: &Handle, call: Call, caller: &Caller) -> Result<CallResponse> {
+pub(crate) async fn serve(node: &Handle, call: Call, caller: &Caller) -> Result<CallResponse> {
     Ok(match call {
         Call::Range(request) => {
             validate::range(&request)?;
@@ -187,7 +187,7 @@ pub async fn serve(node: &Handle, call: Call, caller: &Caller) -> Result<CallRes
 }
 
 /// Takes the next step of a switch. Returns whether none was left.
-pub async fn switch_site(node: &Handle, voters: Vec<u64>, caller: &Caller) -> node::Result<bool> {
+pub(crate) async fn switch_site(node: &Handle, voters: Vec<u64>, caller: &Caller) -> node::Result<bool> {
     let mut request = model::pb::quorate::sites::v1::SwitchRequest::default();
     request.voters = voters;
     match node.members().switch_site(&request, caller).await {
@@ -202,7 +202,7 @@ fn unexpected(response: &Response) -> Error {
 }
 
 /// Returns whether the error proves that the request was not, and will not be, applied.
-pub fn is_definite(error: &Error) -> bool {
+pub(crate) fn is_definite(error: &Error) -> bool {
     match error {
         Error::DeadlineExceeded | Error::Fault(_) => false,
         Error::QuotaExceeded(_) => true,

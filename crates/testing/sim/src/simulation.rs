@@ -97,7 +97,7 @@ pub(crate) struct Simulation {
 
 impl Simulation {
     /// Creates empty hosts without flags.
-    pub fn new(seed: u64, config: SimConfig) -> io::Result<Simulation> {
+    pub(crate) fn new(seed: u64, config: SimConfig) -> io::Result<Simulation> {
         let mut rng = Rng::new(seed).fork(1);
         let mut sim = Simulation {
             now: BEGIN,
@@ -137,23 +137,23 @@ impl Simulation {
         Ok(sim)
     }
 
-    pub fn new_path(&mut self) -> PathBuf {
+    pub(crate) fn new_path(&mut self) -> PathBuf {
         self.files += 1;
         self.dir.path().join(self.files.to_string())
     }
 
-    pub fn new_volume(&mut self) -> io::Result<Volume> {
+    pub(crate) fn new_volume(&mut self) -> io::Result<Volume> {
         Volume::empty(self.new_path(), self.log_dir)
     }
 
     /// Adds a line to the trace.
-    pub fn record(&self, line: &str) {
+    pub(crate) fn record(&self, line: &str) {
         self.trace
             .lock()
             .record(self.now, &line.replace(&*self.dir.path().to_string_lossy(), ""));
     }
 
-    pub fn count(&mut self, name: &'static str) {
+    pub(crate) fn count(&mut self, name: &'static str) {
         self.totals.count(name, 1);
     }
 
@@ -166,7 +166,7 @@ impl Simulation {
         self.queue.push(at, event);
     }
 
-    pub fn run_for(&mut self, time: Nanos) -> Check {
+    pub(crate) fn run_for(&mut self, time: Nanos) -> Check {
         let until = self.now + time;
         while let Some((host, transition)) = self.advance(until)? {
             self.carry_out(host, transition)?;
@@ -175,7 +175,7 @@ impl Simulation {
     }
 
     /// Runs until a time, a violation, or a transition. The caller must pass that to [`Self::carry_out`].
-    pub fn advance(&mut self, until: Nanos) -> Result<Option<(usize, Transition)>, Violation> {
+    pub(crate) fn advance(&mut self, until: Nanos) -> Result<Option<(usize, Transition)>, Violation> {
         while self.violation.is_none() && self.transition.is_none() {
             let next = self.queue.pop_until(until);
             self.now = next.as_ref().map_or(until, |(at, _)| *at);

@@ -9,7 +9,7 @@ const LINES_MAX: usize = 400;
 
 /// Trace of one run.
 #[derive(Debug, Default)]
-pub struct EventTrace {
+pub(crate) struct EventTrace {
     lines: VecDeque<String>,
     hash: u64,
     /// Prints events as they happen.
@@ -18,7 +18,7 @@ pub struct EventTrace {
 
 impl EventTrace {
     /// Adds an event.
-    pub fn record(&mut self, now: Nanos, line: &str) {
+    pub(crate) fn record(&mut self, now: Nanos, line: &str) {
         for chunk in line.as_bytes().chunks(8) {
             let mut bytes = [0; 8];
             bytes[..chunk.len()].copy_from_slice(chunk);
@@ -35,17 +35,17 @@ impl EventTrace {
     }
 
     /// Adds a number to the hash only.
-    pub fn add_to_hash(&mut self, number: u64) {
+    pub(crate) fn add_to_hash(&mut self, number: u64) {
         self.hash = mix(self.hash.rotate_left(5) ^ number);
     }
 
     /// Returns the hash of all events.
-    pub fn hash(&self) -> u64 {
+    pub(crate) fn hash(&self) -> u64 {
         self.hash
     }
 
     /// Returns the last events, oldest first.
-    pub fn last(&self, count: usize) -> impl Iterator<Item = &str> {
+    pub(crate) fn last(&self, count: usize) -> impl Iterator<Item = &str> {
         let from = self.lines.len().saturating_sub(count);
         self.lines.iter().skip(from).map(String::as_str)
     }

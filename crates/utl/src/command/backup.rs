@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use storage_engines::Engines;
 
 /// Returns the restorable ranges of each timeline, oldest first.
-pub fn list(source: &Source) -> Result<Summary> {
+pub(crate) fn list(source: &Source) -> Result<Summary> {
     let listing = source::open(source)?.listing().map_err(Failure::error)?;
     let catalog = Catalog::new(listing.iter().map(|(path, bytes)| (&path[..], *bytes)));
     let usage = Usage::new(listing.iter().map(|(path, _)| &path[..]));
@@ -30,7 +30,7 @@ pub fn list(source: &Source) -> Result<Summary> {
 }
 
 /// Records which timeline is in use.
-pub fn choose(flags: &Choose) -> Result<Summary> {
+pub(crate) fn choose(flags: &Choose) -> Result<Summary> {
     let choose = || Reader::new(Location::parse(&flags.from)?.open()?, Vec::new())?.choose(flags.timeline);
     choose().map_err(Failure::error)?;
     let text = format!(
@@ -140,7 +140,7 @@ fn explain(problems: &[String], needs_choice: bool) -> String {
 }
 
 /// Checks the backup, and returns the newest state that it restores.
-pub fn verify(flags: &Verify, engines: Engines) -> Result<Summary> {
+pub(crate) fn verify(flags: &Verify, engines: Engines) -> Result<Summary> {
     let reader = source::open(&flags.source)?;
     // The quick check also runs on a file system that is read-only.
     let temporary = (!flags.quick).then(|| source::temporary_dir(flags.temp_dir.as_deref()));

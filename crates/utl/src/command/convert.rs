@@ -14,7 +14,7 @@ use storage::Backend;
 use storage_engines::Engines;
 use support::member_dir;
 
-pub fn run(flags: &cli::Convert, timeout: Duration, engines: Engines) -> Result<Summary> {
+pub(crate) fn run(flags: &cli::Convert, timeout: Duration, engines: Engines) -> Result<Summary> {
     let (data_dir, engine) = (&flags.member.data_dir, flags.storage_backend);
     if !member_dir::path(data_dir).is_dir() {
         let data_dir = data_dir.display();

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 use storage_engines::Engines;
 
-pub fn run(flags: &Defrag, timeout: Duration, engines: Engines) -> Result<Summary> {
+pub(crate) fn run(flags: &Defrag, timeout: Duration, engines: Engines) -> Result<Summary> {
     let dir = &flags.data_dir;
     defragment(dir, timeout, engines).map_err(|failure| {
         let reason = failure.message.unwrap_or_default();

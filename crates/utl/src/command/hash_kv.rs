@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 use storage_engines::Engines;
 
-pub fn run(flags: &cli::HashKv, timeout: Duration, engines: Engines) -> Result<Summary> {
+pub(crate) fn run(flags: &cli::HashKv, timeout: Duration, engines: Engines) -> Result<Summary> {
     let [path] = &flags.args[..] else {
         return Err(Failure::error(format!(
             "accepts 1 arg(s), received {}",

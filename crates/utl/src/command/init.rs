@@ -7,7 +7,7 @@ use ctl::Failure;
 use ctl::print::Summary;
 use serde_json::json;
 
-pub fn run(flags: &Init) -> Result<Summary> {
+pub(crate) fn run(flags: &Init) -> Result<Summary> {
     let destination = &flags.destination;
     let init = || {
         let reader = Reader::new(Location::parse(destination)?.open()?, Vec::new())?;

@@ -20,7 +20,7 @@ const NEWEST_KNOWN: (u64, u64) = (Version::NEWEST.major as u64, Version::NEWEST.
 /// The first version of etcd that stores its version in the database.
 const WRITTEN_SINCE: (u64, u64) = (3, 6);
 
-pub fn run(flags: &cli::Migrate, timeout: Duration, engines: Engines) -> Result<Summary> {
+pub(crate) fn run(flags: &cli::Migrate, timeout: Duration, engines: Engines) -> Result<Summary> {
     let target = parse(&flags.target_version)?;
     match Directory::find(&flags.data_dir, engines)? {
         Directory::Etcd { database } => migrate(&database, target, flags.force, timeout),

@@ -30,7 +30,7 @@ use std::path::Path;
 use storage_engines::Engines;
 use support::Unsafe;
 
-pub fn run(mut cli: Cli, engines: Engines) -> Result {
+pub(crate) fn run(mut cli: Cli, engines: Engines) -> Result {
     let formats = match cli.command {
         Command::Setup(ref flags) if !flags.has_summary() => Format::OF_TEXT,
         Command::Completion(_) => Format::OF_TEXT,

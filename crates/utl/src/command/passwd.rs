@@ -9,7 +9,7 @@ use serde_json::json;
 use std::io::IsTerminal;
 use storage_engines::Engines;
 
-pub fn run(flags: &Passwd, printer: &Printer, engines: Engines) -> Result<Summary> {
+pub(crate) fn run(flags: &Passwd, printer: &Printer, engines: Engines) -> Result<Summary> {
     if let Directory::Etcd { .. } = Directory::find(&flags.data_dir, engines)? {
         let shown = flags.data_dir.display();
         return Err(Failure::error(format!(

@@ -11,7 +11,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use storage_engines::Engines;
 
-pub fn run(flags: &PointInTime, engines: Engines, next: startup::data_dir::NextRevision) -> Result<Summary> {
+pub(crate) fn run(
+    flags: &PointInTime,
+    engines: Engines,
+    next: startup::data_dir::NextRevision,
+) -> Result<Summary> {
     let request = source::request(&flags.source, &flags.point)?;
     match (&flags.output, flags.member.changed_flag()) {
         (None, _) => restore::check(&flags.member)?,

@@ -9,7 +9,7 @@ use serde_json::json;
 use std::fs;
 use std::path::Path;
 
-pub fn run(flags: &Prune, printer: &Printer) -> Result<Summary> {
+pub(crate) fn run(flags: &Prune, printer: &Printer) -> Result<Summary> {
     let only = flags.source.timeline;
     let whole = match (flags.retention, flags.all, only) {
         (Some(_), false, _) if flags.accept_loss => {

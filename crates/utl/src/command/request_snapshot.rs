@@ -8,7 +8,7 @@ use ctl::Failure;
 use ctl::print::Summary;
 use serde_json::json;
 
-pub fn run(flags: &RequestSnapshot) -> Result<Summary> {
+pub(crate) fn run(flags: &RequestSnapshot) -> Result<Summary> {
     let reader = source::open(&flags.source)?;
     let mut request = Request::new(Target::Latest);
     request.timeline = flags.source.timeline;

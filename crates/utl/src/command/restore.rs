@@ -18,7 +18,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use target::Target;
 
-pub fn run(flags: &Restore, timeout: Duration, next: NextRevision) -> Result<Summary> {
+pub(crate) fn run(flags: &Restore, timeout: Duration, next: NextRevision) -> Result<Summary> {
     let [snapshot] = &flags.args[..] else {
         return Err(Failure::arguments(
             "snapshot restore requires exactly one argument",
@@ -29,7 +29,7 @@ pub fn run(flags: &Restore, timeout: Duration, next: NextRevision) -> Result<Sum
 }
 
 /// Checks the flags before any work is done.
-pub fn check(flags: &NewMember) -> Result {
+pub(crate) fn check(flags: &NewMember) -> Result {
     if (flags.bump_revision > 0) != flags.mark_compacted {
         return Err(Failure::arguments(
             "--mark-compacted required if --revision-bump > 0",
@@ -83,7 +83,7 @@ fn create_member(
 }
 
 /// Creates the data directory of a member from a state of the continuous backup.
-pub fn from_replay(replay: Replay, flags: &NewMember, next: NextRevision) -> Result<Summary> {
+pub(crate) fn from_replay(replay: Replay, flags: &NewMember, next: NextRevision) -> Result<Summary> {
     let plan = Plan::new(flags)?;
     let fields = [
         ("wal-dir", &plan.target.wal_dir.display().to_string()[..]),

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use storage_engines::Engines;
 use tokio::runtime::Runtime;
 
-pub fn run(flags: &RestorePrefix, printer: &Printer, engines: Engines) -> Result<Summary> {
+pub(crate) fn run(flags: &RestorePrefix, printer: &Printer, engines: Engines) -> Result<Summary> {
     let [prefix] = &flags.args[..] else {
         return Err(Failure::arguments(
             "backup restore-prefix requires exactly one argument",

@@ -13,7 +13,7 @@ use std::time::Duration;
 use storage_engines::Engines;
 use support::member_dir;
 
-pub fn run(flags: &cli::Revert, timeout: Duration, engines: Engines) -> Result<Summary> {
+pub(crate) fn run(flags: &cli::Revert, timeout: Duration, engines: Engines) -> Result<Summary> {
     if let Directory::Quorate(_) = Directory::find(&flags.data_dir, engines)? {
         check_owner(&member_dir::path(&flags.data_dir))?;
     }
@@ -45,7 +45,7 @@ pub fn run(flags: &cli::Revert, timeout: Duration, engines: Engines) -> Result<S
 }
 
 /// Rejects another user than the server's, which could not read the new files.
-pub fn check_owner(member: &Path) -> Result {
+pub(crate) fn check_owner(member: &Path) -> Result {
     let found =
         fs::metadata(member).map_err(|error| Failure::error(format!("{}: {error}", member.display())))?;
     let owner = found.uid();

@@ -13,7 +13,7 @@ use std::time::Duration;
 /// The size of a database without a checksum is a multiple of this.
 const SECTOR_BYTES: u64 = 512;
 
-pub fn run(flags: &Status, timeout: Duration) -> Result<Summary> {
+pub(crate) fn run(flags: &Status, timeout: Duration) -> Result<Summary> {
     let [path] = &flags.args[..] else {
         return Err(Failure::arguments(
             "snapshot status requires exactly one argument",

@@ -22,66 +22,66 @@ pub(crate) enum Member {
 pub(crate) struct Settings {
     /// Path to the member's configuration file [default: the ETCD_ environment variables, or else /etc/quorate/quorate.yaml]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub config_file: Option<String>,
+    pub(crate) config_file: Option<String>,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct Floor {
     /// Lowest revision at which the cluster may resume
     #[arg(long, value_name = "REVISION", value_parser = value_parser!(i64).range(1..REVISION_LIMIT))]
-    pub min_revision: Option<i64>,
+    pub(crate) min_revision: Option<i64>,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct Restore {
-    pub args: Vec<PathBuf>,
+    pub(crate) args: Vec<PathBuf>,
     #[command(flatten)]
-    pub settings: Settings,
+    pub(crate) settings: Settings,
     #[command(flatten)]
-    pub point: Point,
+    pub(crate) point: Point,
     #[command(flatten)]
-    pub users: Users,
+    pub(crate) users: Users,
     /// Plan printed by the restore on the first voter. Ensures that all voters restore the same state
     #[arg(long, value_name = "PLAN")]
-    pub plan: Option<Plan>,
+    pub(crate) plan: Option<Plan>,
     #[command(flatten)]
-    pub floor: Floor,
+    pub(crate) floor: Floor,
     /// Voters of the restored cluster [default: the member's initial-cluster, corrected for replaced machines]
     #[arg(long, value_name = "NAME=URL,...")]
-    pub initial_cluster: Option<String>,
+    pub(crate) initial_cluster: Option<String>,
     /// Make this member the only voter
     #[arg(long)]
-    pub alone: bool,
+    pub(crate) alone: bool,
     /// Location of the continuous backup [default: from the member's configuration]
     #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
-    pub from: Option<String>,
+    pub(crate) from: Option<String>,
     /// Backup encryption key. Repeat the flag if the key was rotated [default: from the member's configuration]
     #[arg(long = "encryption-key-file", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub encryption_key_files: Vec<PathBuf>,
+    pub(crate) encryption_key_files: Vec<PathBuf>,
     /// Use only this timeline, as printed by backup list
     #[arg(long, value_name = "TIMELINE")]
-    pub timeline: Option<backup::Timeline>,
+    pub(crate) timeline: Option<backup::Timeline>,
     /// Skip the snapshot's integrity check. Required for a database file copied from etcd's data directory
     #[arg(long)]
-    pub skip_hash_check: bool,
+    pub(crate) skip_hash_check: bool,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct Force {
     #[command(flatten)]
-    pub settings: Settings,
+    pub(crate) settings: Settings,
     #[command(flatten)]
-    pub floor: Floor,
+    pub(crate) floor: Floor,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct Export {
-    pub args: Vec<PathBuf>,
+    pub(crate) args: Vec<PathBuf>,
     #[command(flatten)]
-    pub settings: Settings,
+    pub(crate) settings: Settings,
     /// Export set-aside data instead: the name of its directory, or 1 for the most recent, 2 for the one before, and so on
     #[arg(long, value_name = "NUMBER|DIR", value_parser = parse_previous)]
-    pub previous: Option<Previous>,
+    pub(crate) previous: Option<Previous>,
 }
 
 /// One generation of set-aside data.

@@ -19,15 +19,15 @@ use support::member_dir;
 #[derive(Default)]
 pub(super) struct Evidence {
     /// The highest revision that a cluster has reached.
-    pub reached: i64,
+    pub(crate) reached: i64,
     /// The plan of the present data, if that comes from a restore and has never been in a cluster with a leader.
-    pub unused: Option<Plan>,
+    pub(crate) unused: Option<Plan>,
     /// The members in the most recent readable data.
-    pub members: Option<Recorded>,
+    pub(crate) members: Option<Recorded>,
     /// The cluster of that data, and its auth revision.
-    pub auth_revision: Option<(ClusterId, u64)>,
+    pub(crate) auth_revision: Option<(ClusterId, u64)>,
     /// Whether that data has had a quorum with the present `initial-cluster`.
-    pub has_run_with_setting: bool,
+    pub(crate) has_run_with_setting: bool,
 }
 
 /// Returns the path of the file with the plan that has created the data.

@@ -18,10 +18,10 @@ use support::member_dir;
 
 /// The member on this machine.
 pub(super) struct Machine {
-    pub config: Settings,
-    pub dirs: Dirs,
-    pub timeout: Duration,
-    pub engines: Engines,
+    pub(crate) config: Settings,
+    pub(crate) dirs: Dirs,
+    pub(crate) timeout: Duration,
+    pub(crate) engines: Engines,
 }
 
 /// Returns a function that adds a path to an error.

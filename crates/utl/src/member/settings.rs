@@ -9,18 +9,18 @@ use storage_engines::Engines;
 const PACKAGED_FILE: &str = "/etc/quorate/quorate.yaml";
 
 pub(crate) struct Settings {
-    pub name: String,
-    pub peer_urls: Vec<String>,
+    pub(crate) name: String,
+    pub(crate) peer_urls: Vec<String>,
     /// `None` if the member uses discovery.
-    pub initial_cluster: Option<String>,
-    pub token: String,
-    pub is_replica: bool,
-    pub force_new_cluster: bool,
-    pub data_dir: PathBuf,
-    pub wal_dir: PathBuf,
-    pub engine: Engine,
-    pub backup_destination: Option<String>,
-    pub backup_key_file: Option<PathBuf>,
+    pub(crate) initial_cluster: Option<String>,
+    pub(crate) token: String,
+    pub(crate) is_replica: bool,
+    pub(crate) force_new_cluster: bool,
+    pub(crate) data_dir: PathBuf,
+    pub(crate) wal_dir: PathBuf,
+    pub(crate) engine: Engine,
+    pub(crate) backup_destination: Option<String>,
+    pub(crate) backup_key_file: Option<PathBuf>,
 }
 
 /// Returns the file of the packaged service, if this machine has it.

@@ -19,7 +19,7 @@ use tempfile::TempDir;
 
 /// A temporary stand-in for the data of a member. The member's own files stay unchanged.
 pub(super) struct Stopped {
-    pub state: StateMachine,
+    pub(crate) state: StateMachine,
     /// Declared after the store, which must be closed first.
     _dir: TempDir,
 }

@@ -13,7 +13,7 @@ const VOTERS_MIN: usize = 3;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of this module must find.
-    pub enum VoterBug {
+    pub(crate) enum VoterBug {
         /// The setting always wins.
         TrustsSetting,
         /// The data always wins.
@@ -27,19 +27,19 @@ support::seeded_bugs::declare! {
 
 /// The settings of a member, and what it knows about their age.
 pub(super) struct Listed<'a> {
-    pub voters: &'a InitialCluster,
-    pub own: &'a str,
-    pub token: &'a str,
+    pub(crate) voters: &'a InitialCluster,
+    pub(crate) own: &'a str,
+    pub(crate) token: &'a str,
     /// Whether the member had the same `initial-cluster` when it last had a quorum.
-    pub is_unchanged: bool,
+    pub(crate) is_unchanged: bool,
 }
 
 /// The members that a data directory, a snapshot or a backup knows.
 #[derive(Clone)]
 pub(super) struct Recorded {
-    pub members: Vec<Member>,
+    pub(crate) members: Vec<Member>,
     /// The IDs of present and former members.
-    pub ids: BTreeSet<MemberId>,
+    pub(crate) ids: BTreeSet<MemberId>,
 }
 
 impl Recorded {

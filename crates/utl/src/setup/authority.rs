@@ -38,15 +38,15 @@ pub(super) type Files = Vec<(String, String)>;
 
 #[derive(Clone, Copy)]
 pub(super) struct Validity {
-    pub now_secs: i64,
-    pub days: u16,
+    pub(crate) now_secs: i64,
+    pub(crate) days: u16,
 }
 
 /// A certificate and its block in a file.
 #[derive(Clone)]
 pub(super) struct PemCertificate {
-    pub certificate: Certificate,
-    pub pem: String,
+    pub(crate) certificate: Certificate,
+    pub(crate) pem: String,
 }
 
 pub(super) struct Authority {
@@ -54,18 +54,18 @@ pub(super) struct Authority {
     /// Can have further certificates while the CA is being replaced.
     pem: String,
     /// The certificates in `pem`.
-    pub trusted: Vec<PemCertificate>,
+    pub(crate) trusted: Vec<PemCertificate>,
     /// The one that belongs to the key.
-    pub certificate: Certificate,
+    pub(crate) certificate: Certificate,
     /// `None` if the folder lacks the key, as a clone from git does.
     issuer: Option<Issuer<'static, KeyPair>>,
 }
 
 pub(super) struct Authorities {
-    pub clients: Authority,
+    pub(crate) clients: Authority,
     /// The same as `clients`, except while the CAs are being replaced.
-    pub servers: Authority,
-    pub peers: Authority,
+    pub(crate) servers: Authority,
+    pub(crate) peers: Authority,
 }
 
 /// Returns the files of two new CAs, and an `initial-cluster-token` that no other cluster has.

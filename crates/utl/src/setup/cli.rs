@@ -12,9 +12,9 @@ pub(super) const DEFAULT_DAYS: u16 = 365;
 pub(crate) struct Setup {
     /// Directory that holds the cluster's description and certificates
     #[arg(long, global = true, default_value = DEFAULT_DIR, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub dir: PathBuf,
+    pub(crate) dir: PathBuf,
     #[command(subcommand)]
-    pub command: Command,
+    pub(crate) command: Command,
 }
 
 impl Setup {
@@ -41,58 +41,58 @@ pub(crate) enum Command {
 pub(crate) struct Lifetime {
     /// Number of days for which the certificates are valid
     #[arg(long, value_name = "DAYS", default_value_t = DEFAULT_DAYS, value_parser = value_parser!(u16).range(1..))]
-    pub days: u16,
+    pub(crate) days: u16,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct Cluster {
-    pub args: Vec<String>,
+    pub(crate) args: Vec<String>,
     /// Also describe this application, with access to the keys under NAME/. Repeat the flag for several
     #[arg(long = "client", value_name = "NAME", value_delimiter = ',')]
-    pub clients: Vec<String>,
+    pub(crate) clients: Vec<String>,
     #[command(flatten)]
-    pub lifetime: Lifetime,
+    pub(crate) lifetime: Lifetime,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct Installer {
-    pub args: Vec<String>,
+    pub(crate) args: Vec<String>,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct Apply {
     /// Only show the state of the cluster, and what would change
     #[arg(long)]
-    pub dry_run: bool,
+    pub(crate) dry_run: bool,
     /// Don't ask before removing a member or a user. The replacement of the CAs still asks whether the clients are ready
     #[arg(long, short)]
-    pub yes: bool,
+    pub(crate) yes: bool,
     /// Replace the files that were changed by hand on the machines. Each machine keeps a copy
     #[arg(long)]
-    pub overwrite: bool,
+    pub(crate) overwrite: bool,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct Client {
-    pub args: Vec<String>,
+    pub(crate) args: Vec<String>,
     /// Leave the user name out of the certificate. The client then logs in with a password, as the JSON API requires
     #[arg(long)]
-    pub no_user: bool,
+    pub(crate) no_user: bool,
     #[command(flatten)]
-    pub lifetime: Lifetime,
+    pub(crate) lifetime: Lifetime,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct Renew {
-    pub args: Vec<String>,
+    pub(crate) args: Vec<String>,
     /// Also revoke all earlier certificates of the named members and clients
     #[arg(long)]
-    pub revoke: bool,
+    pub(crate) revoke: bool,
     /// Replace both CAs, and with them all certificates
     #[arg(long, conflicts_with_all = ["revoke", "days"])]
-    pub ca: bool,
+    pub(crate) ca: bool,
     #[command(flatten)]
-    pub lifetime: Lifetime,
+    pub(crate) lifetime: Lifetime,
 }
 
 const MACHINES: (&str, &str) = (

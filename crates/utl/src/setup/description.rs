@@ -14,23 +14,23 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const FILE: &str = "cluster.yaml";
 
 pub(super) struct Description {
-    pub ssh_user: Option<String>,
+    pub(crate) ssh_user: Option<String>,
     /// Never empty.
-    pub members: Vec<Member>,
-    pub applications: BTreeMap<String, Vec<Permission>>,
+    pub(crate) members: Vec<Member>,
+    pub(crate) applications: BTreeMap<String, Vec<Permission>>,
 }
 
 #[derive(Clone)]
 pub(super) struct Member {
-    pub machine: Machine,
-    pub is_replica: bool,
+    pub(crate) machine: Machine,
+    pub(crate) is_replica: bool,
     /// The cluster has given it another role than the described one.
-    pub is_switched: bool,
+    pub(crate) is_switched: bool,
     /// All of its settings, except those that depend on the other members.
-    pub settings: Mapping,
-    pub peer_url: String,
-    pub client_url: String,
-    pub token: String,
+    pub(crate) settings: Mapping,
+    pub(crate) peer_url: String,
+    pub(crate) client_url: String,
+    pub(crate) token: String,
 }
 
 #[derive(Deserialize)]
@@ -45,11 +45,11 @@ struct Written {
 #[derive(Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct WrittenMember {
-    pub address: String,
+    pub(crate) address: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub replica: bool,
+    pub(crate) replica: bool,
     #[serde(default, skip_serializing_if = "Mapping::is_empty")]
-    pub settings: Mapping,
+    pub(crate) settings: Mapping,
 }
 
 /// A member, or only its address.

@@ -50,11 +50,11 @@ pub(super) fn is_generated_file(name: &str) -> bool {
 
 /// The place of a certificate and its key.
 pub(super) struct Pair {
-    pub group: &'static str,
-    pub name: String,
-    pub folder: PathBuf,
+    pub(crate) group: &'static str,
+    pub(crate) name: String,
+    pub(crate) folder: PathBuf,
     /// The name of both files, without the extension.
-    pub stem: String,
+    pub(crate) stem: String,
 }
 
 impl Pair {

@@ -29,7 +29,7 @@ const APPLICATION_BYTES_MAX: usize = 24;
 
 /// A script that is ready to be printed. If it may create the cluster, that is on record already.
 pub(super) struct Script {
-    pub text: String,
+    pub(crate) text: String,
     folder: Folder,
     /// The file of the permit as it was, if this script has changed it.
     unused_permit: Option<String>,

@@ -15,9 +15,9 @@ const LABEL_BYTES_MAX: usize = 63;
 /// A member and its machine.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Machine {
-    pub name: String,
+    pub(crate) name: String,
     /// IP addresses and hostnames for the certificates. Never empty.
-    pub hosts: Vec<String>,
+    pub(crate) hosts: Vec<String>,
 }
 
 impl Machine {

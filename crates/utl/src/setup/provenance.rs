@@ -14,10 +14,10 @@ use x509::Certificate;
 pub(super) type Changes = BTreeMap<(&'static str, String), Files>;
 
 pub(super) struct Check<'a> {
-    pub folder: &'a Folder,
-    pub authorities: &'a Authorities,
-    pub records: &'a Records,
-    pub now_secs: i64,
+    pub(crate) folder: &'a Folder,
+    pub(crate) authorities: &'a Authorities,
+    pub(crate) records: &'a Records,
+    pub(crate) now_secs: i64,
 }
 
 impl Check<'_> {

@@ -16,7 +16,7 @@ pub(super) const LIST: &str = "revocations.crl";
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of revocations must find.
-    pub enum RevocationBug {
+    pub(crate) enum RevocationBug {
         /// Only the newest certificate of a name is revoked.
         OnlyNewest,
         /// Only the copy that was read last counts.

@@ -129,9 +129,9 @@ fn show(value: &Value) -> String {
 #[derive(PartialEq, Eq, Debug)]
 pub(super) struct Difference {
     /// With its section, as in `audit.output`.
-    pub key: String,
-    pub old: Option<String>,
-    pub new: Option<String>,
+    pub(crate) key: String,
+    pub(crate) old: Option<String>,
+    pub(crate) new: Option<String>,
 }
 
 impl Difference {

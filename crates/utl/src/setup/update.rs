@@ -14,10 +14,10 @@ use std::collections::BTreeMap;
 
 pub(super) struct Update<'a> {
     folder: &'a Folder,
-    pub authorities: Authorities,
+    pub(crate) authorities: Authorities,
     /// Without the certificates of this update.
-    pub records: Records,
-    pub revocations: Revocations,
+    pub(crate) records: Records,
+    pub(crate) revocations: Revocations,
     folders: Changes,
     /// By the name of the client. Their certificates are not from the CAs, and so are not recorded.
     proxies: BTreeMap<String, Files>,

@@ -49,7 +49,6 @@ impl Reader {
 }
 
 /// Reads entries of an open log and of its retained segments.
-#[doc(hidden)]
 pub struct RetainedReader {
     log: Reader,
     /// Weak, because the directory holds the lock of the log.

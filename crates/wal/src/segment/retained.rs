@@ -16,7 +16,6 @@ use std::sync::{Arc, Weak};
 use support::seeded_bugs::seeded_bug;
 
 /// How many released segments to retain.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RetentionLimit {
     /// Size of the retained files.

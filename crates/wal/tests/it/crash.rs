@@ -10,7 +10,7 @@ const SEED: Option<u64> = None;
 
 /// Expected contents of the log.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Model {
+pub(crate) struct Model {
     marker: (u64, u64),
     entries: Vec<Entry>,
     state: Vec<u8>,
@@ -26,7 +26,7 @@ impl std::fmt::Display for Model {
 
 impl Model {
     /// Returns the contents of a recovered log.
-    pub fn of(recovered: &Recovered) -> Model {
+    pub(crate) fn of(recovered: &Recovered) -> Model {
         Model {
             marker: (recovered.marker.index, recovered.marker.term),
             entries: recovered.entries.clone(),
@@ -44,7 +44,7 @@ impl Model {
     }
 
     /// Returns whether these are the recovered contents.
-    pub fn matches(&self, recovered: &Recovered) -> bool {
+    pub(crate) fn matches(&self, recovered: &Recovered) -> bool {
         *self == Model::of(recovered)
     }
 
@@ -54,7 +54,7 @@ impl Model {
     }
 }
 
-pub struct Workload {
+pub(crate) struct Workload {
     random: SplitMix64,
     term: u64,
     /// The expected contents after each record since the last sync. The first element is what is durable.
@@ -62,7 +62,7 @@ pub struct Workload {
 }
 
 impl Workload {
-    pub fn new(seed: u64) -> Workload {
+    pub(crate) fn new(seed: u64) -> Workload {
         Workload {
             random: SplitMix64(seed),
             term: 1,
@@ -70,7 +70,7 @@ impl Workload {
         }
     }
 
-    pub fn prefixes(&self) -> &[Model] {
+    pub(crate) fn prefixes(&self) -> &[Model] {
         &self.prefixes
     }
 
@@ -82,7 +82,7 @@ impl Workload {
         self.prefixes = vec![model];
     }
 
-    pub fn step(&mut self, wal: &mut Wal) {
+    pub(crate) fn step(&mut self, wal: &mut Wal) {
         wal.check_invariants();
         let mut model = self.now();
         match self.random.below(20) {

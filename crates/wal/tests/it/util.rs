@@ -4,10 +4,10 @@ use bytes::Bytes;
 use std::sync::Arc;
 use wal::{Entry, MemoryDir, Options, Record, Recovered, Result, SnapshotMarker, Wal};
 
-pub const METADATA: &[u8] = b"member 1 of cluster 2";
+pub(crate) const METADATA: &[u8] = b"member 1 of cluster 2";
 
 /// Small segments, and no background thread.
-pub fn options() -> Options {
+pub(crate) fn options() -> Options {
     Options {
         segment_bytes: 8192,
         background: false,
@@ -15,19 +15,19 @@ pub fn options() -> Options {
     }
 }
 
-pub fn create(dir: &MemoryDir) -> Wal {
+pub(crate) fn create(dir: &MemoryDir) -> Wal {
     Wal::create_in(Arc::new(dir.clone()), METADATA, options()).expect("create")
 }
 
-pub fn open(dir: &MemoryDir) -> Result<(Wal, Recovered)> {
+pub(crate) fn open(dir: &MemoryDir) -> Result<(Wal, Recovered)> {
     Wal::open_in(Arc::new(dir.clone()), options())
 }
 
-pub fn recover(dir: &MemoryDir) -> Recovered {
+pub(crate) fn recover(dir: &MemoryDir) -> Recovered {
     open(dir).expect("open").1
 }
 
-pub fn entry(index: u64, term: u64, data: &[u8]) -> Entry {
+pub(crate) fn entry(index: u64, term: u64, data: &[u8]) -> Entry {
     Entry {
         kind: 0,
         index,
@@ -36,7 +36,7 @@ pub fn entry(index: u64, term: u64, data: &[u8]) -> Entry {
     }
 }
 
-pub fn record(entry: &Entry) -> Record<'_> {
+pub(crate) fn record(entry: &Entry) -> Record<'_> {
     Record::Entry {
         kind: entry.kind,
         index: entry.index,
@@ -46,14 +46,14 @@ pub fn record(entry: &Entry) -> Record<'_> {
 }
 
 /// Returns entries `from..=to` of a term, with 100 bytes of data that identify them.
-pub fn entries(from: u64, to: u64, term: u64) -> Vec<Entry> {
+pub(crate) fn entries(from: u64, to: u64, term: u64) -> Vec<Entry> {
     (from..=to)
         .map(|index| entry(index, term, format!("{index:0>50}{term:0>50}").as_bytes()))
         .collect()
 }
 
 /// Appends entries and a hard state as one group and syncs it.
-pub fn commit(wal: &mut Wal, entries: &[Entry], state: &[u8]) -> Result<()> {
+pub(crate) fn commit(wal: &mut Wal, entries: &[Entry], state: &[u8]) -> Result<()> {
     let mut group: Vec<_> = entries.iter().map(record).collect();
     if !state.is_empty() {
         group.push(Record::State(state));
@@ -62,7 +62,7 @@ pub fn commit(wal: &mut Wal, entries: &[Entry], state: &[u8]) -> Result<()> {
     wal.sync()
 }
 
-pub fn marker(index: u64, term: u64) -> SnapshotMarker {
+pub(crate) fn marker(index: u64, term: u64) -> SnapshotMarker {
     SnapshotMarker {
         index,
         term,

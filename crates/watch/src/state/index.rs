@@ -22,14 +22,14 @@ const SHARDS: usize = 256;
 pub(crate) struct FilteredIndex(Vec<(Kinds, Index)>);
 
 impl FilteredIndex {
-    pub fn of(&self, kinds: Kinds) -> Option<&Index> {
+    pub(crate) fn of(&self, kinds: Kinds) -> Option<&Index> {
         self.0
             .iter()
             .find(|(own, _)| *own == kinds)
             .map(|(_, index)| index)
     }
 
-    pub fn of_mut(&mut self, kinds: Kinds) -> &mut Index {
+    pub(crate) fn of_mut(&mut self, kinds: Kinds) -> &mut Index {
         let position = self.0.iter().position(|(own, _)| *own == kinds);
         let position = position.unwrap_or_else(|| {
             // Among few watchers, most keys then meet an empty map, and aren't hashed.
@@ -40,13 +40,13 @@ impl FilteredIndex {
     }
 
     /// Calls `found` with the watchers that want this change of `key`.
-    pub fn matching(&self, key: &[u8], kind: EventKind, mut found: impl FnMut(&[Id])) {
+    pub(crate) fn matching(&self, key: &[u8], kind: EventKind, mut found: impl FnMut(&[Id])) {
         for (_, index) in self.0.iter().filter(|(kinds, _)| kinds.contains(kind)) {
             index.matching(key, &mut found);
         }
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.iter().map(|(_, index)| index.len()).sum()
     }
 }
@@ -69,7 +69,7 @@ impl Default for Index {
 
 impl Index {
     /// Creates an index for any number of watchers.
-    pub fn large() -> Index {
+    pub(crate) fn large() -> Index {
         Index {
             keys: vec![HashMap::new(); SHARDS],
             ..Index::default()
@@ -87,7 +87,7 @@ impl Index {
     }
 
     /// Adds a watcher and returns its slot, which [`Index::remove`] needs.
-    pub fn insert(&mut self, range: &KeyRange, id: Id) -> u32 {
+    pub(crate) fn insert(&mut self, range: &KeyRange, id: Id) -> u32 {
         let ids = match range {
             KeyRange::Single(key) => {
                 let shard = self.shard(key);
@@ -101,7 +101,7 @@ impl Index {
     }
 
     /// Removes the watcher in this slot. Returns the watcher that was moved into the slot, if any.
-    pub fn remove(&mut self, range: &KeyRange, slot: u32) -> Option<Id> {
+    pub(crate) fn remove(&mut self, range: &KeyRange, slot: u32) -> Option<Id> {
         match range {
             KeyRange::Single(key) => {
                 let shard = self.shard(key);
@@ -118,7 +118,7 @@ impl Index {
     }
 
     /// Calls `found` with the watchers of `key`, one or more slices in total.
-    pub fn matching(&self, key: &[u8], mut found: impl FnMut(&[Id])) {
+    pub(crate) fn matching(&self, key: &[u8], mut found: impl FnMut(&[Id])) {
         if let Some(ids) = self.keys[self.shard(key)].get(key) {
             found(ids);
         }
@@ -126,7 +126,7 @@ impl Index {
     }
 
     /// Returns the watcher in this slot.
-    pub fn get(&self, range: &KeyRange, slot: u32) -> Option<Id> {
+    pub(crate) fn get(&self, range: &KeyRange, slot: u32) -> Option<Id> {
         let of_range = |start, end| {
             let node = self.ranges.find(start, &end)?;
             Some(&self.ranges.nodes[node as usize].ids)
@@ -140,7 +140,7 @@ impl Index {
     }
 
     /// Returns the number of watchers. Takes time proportional to the number of ranges.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         let of_ranges = self.ranges.nodes.iter().map(|node| node.ids.len());
         let of_keys = self.keys.iter().flat_map(HashMap::values).map(Vec::len);
         of_keys.chain(of_ranges).sum()
@@ -148,7 +148,7 @@ impl Index {
 
     /// Returns whether there are no watchers.
     #[cfg(test)]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.ranges.root == NIL && self.keys.iter().all(HashMap::is_empty)
     }
 }

@@ -13,7 +13,7 @@ impl State {
     /// Panics if an invariant is violated.
     // This bug leaves a gap, which the simulator must find by the missing events.
     #[seeded_bug(SeededBug::WatchNotRestored, self.ring.check_invariants(..) => ())]
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         self.ring.check_invariants(self.revision);
         let (mut synced, mut unsynced, mut overtaken) = (0, 0, 0);
         for (id, entry) in self.watchers.iter() {

@@ -32,17 +32,17 @@ use support::seeded_bugs::{SeededBug, seeded_bug};
 use watcher::{Entry, SyncState, WatcherSlab};
 
 pub(crate) struct State {
-    pub store: Store,
-    pub ring: Ring,
+    pub(crate) store: Store,
+    pub(crate) ring: Ring,
     /// Newest published revision.
-    pub revision: Revision,
-    pub watchers: WatcherSlab,
-    pub unsynced: BTreeSet<(Revision, Id)>,
-    pub overtaken: BTreeSet<(Revision, Id)>,
+    pub(crate) revision: Revision,
+    pub(crate) watchers: WatcherSlab,
+    pub(crate) unsynced: BTreeSet<(Revision, Id)>,
+    pub(crate) overtaken: BTreeSet<(Revision, Id)>,
     /// Ordered, so that streams are woken and closed in the same order every time.
-    pub streams: BTreeMap<u64, Stream>,
-    pub progress_timer: ProgressTimer,
-    pub held_views: large::HeldViews,
+    pub(crate) streams: BTreeMap<u64, Stream>,
+    pub(crate) progress_timer: ProgressTimer,
+    pub(crate) held_views: large::HeldViews,
     /// Large revisions whose watchers wait for a pass.
     pub(crate) unread_large: VecDeque<LargeRevision>,
     /// Watchers of closed streams that are still to be removed.
@@ -50,7 +50,7 @@ pub(crate) struct State {
     pub(super) index: FilteredIndex,
     pub(super) synced: usize,
     streams_opened: u64,
-    pub watchers_max: usize,
+    pub(crate) watchers_max: usize,
     watcher_bytes_max: usize,
     /// Reused between calls to avoid allocations.
     matches: Vec<deliver::Match>,
@@ -59,23 +59,23 @@ pub(crate) struct State {
 
 /// A stream and its watchers by watch id.
 pub(crate) struct Stream {
-    pub queue: Arc<Queue>,
-    pub ids: BTreeMap<i64, Id>,
+    pub(crate) queue: Arc<Queue>,
+    pub(crate) ids: BTreeMap<i64, Id>,
     /// Number of watchers with `progress_notify`.
-    pub progress_watchers: usize,
-    pub next_id: i64,
-    pub synced: usize,
+    pub(crate) progress_watchers: usize,
+    pub(crate) next_id: i64,
+    pub(crate) synced: usize,
     /// Whether a request for progress waits for watchers that are not synced.
     pub(crate) awaits_progress: bool,
     /// Start revisions and ids of the watchers that waited for a later revision at the last progress request.
-    pub not_started: BTreeSet<(Revision, i64)>,
+    pub(crate) not_started: BTreeSet<(Revision, i64)>,
 }
 
 /// Maximum number of watchers that are visited without releasing the hub's lock, which delays all writes.
 pub(crate) const WATCHERS_PER_STEP: usize = 1000;
 
 impl State {
-    pub fn new(store: Store, options: &Options) -> State {
+    pub(crate) fn new(store: Store, options: &Options) -> State {
         let revision = store.view().revision();
         let mut progress_timer = ProgressTimer::new(options.progress_interval);
         progress_timer.take_compacted(store.view().compacted());
@@ -107,7 +107,7 @@ impl State {
     }
 
     /// Returns the revision for response headers. The store may be slightly ahead of the hub.
-    pub fn current(&self) -> Revision {
+    pub(crate) fn current(&self) -> Revision {
         self.revision.max(self.store.view().revision())
     }
 
@@ -121,7 +121,7 @@ impl State {
         !self.unsynced.is_empty() || !self.overtaken.is_empty() || !self.unread_large.is_empty()
     }
 
-    pub fn open(&mut self, queue: Arc<Queue>) -> u64 {
+    pub(crate) fn open(&mut self, queue: Arc<Queue>) -> u64 {
         self.streams_opened += 1;
         let stream = Stream {
             queue,
@@ -138,7 +138,7 @@ impl State {
 
     /// Closes a stream. Returns its queued responses, to be dropped without the hub's lock. Removes its watchers, or the
     /// first of them if there are many: [`State::remove_closed`] removes the others.
-    pub fn close(&mut self, stream_id: u64, wakers: &mut Vec<Waker>) -> UnsentResponses {
+    pub(crate) fn close(&mut self, stream_id: u64, wakers: &mut Vec<Waker>) -> UnsentResponses {
         let Some(stream) = self.streams.remove(&stream_id) else {
             return UnsentResponses::default();
         };
@@ -150,7 +150,7 @@ impl State {
     }
 
     /// Removes some watchers of closed streams. Returns whether others remain.
-    pub fn remove_closed(&mut self) -> bool {
+    pub(crate) fn remove_closed(&mut self) -> bool {
         for _ in 0..WATCHERS_PER_STEP {
             let Some(ids) = self.closed.last_mut() else {
                 return false;
@@ -167,13 +167,13 @@ impl State {
     }
 
     /// Returns whether watchers of closed streams are still to be removed.
-    pub fn has_closed(&self) -> bool {
+    pub(crate) fn has_closed(&self) -> bool {
         !self.closed.is_empty()
     }
 
     /// Delivers the changes of one revision.
     #[seeded_bug(SeededBug::WatchNotRestored, self.skip_to_revision(..) => ())]
-    pub fn publish(&mut self, changes: Arc<RevisionChanges>, wakers: &mut Vec<Waker>) {
+    pub(crate) fn publish(&mut self, changes: Arc<RevisionChanges>, wakers: &mut Vec<Waker>) {
         let revision = changes.revision;
         if revision <= self.revision {
             return;
@@ -192,7 +192,7 @@ impl State {
 
     /// Moves the hub to revision `to`, which the store reached without published changes. Synced watchers read the
     /// history.
-    pub fn skip_to_revision(&mut self, to: Revision) {
+    pub(crate) fn skip_to_revision(&mut self, to: Revision) {
         self.unsync(to.max(self.revision), |_| true);
     }
 
@@ -218,7 +218,7 @@ impl State {
 
     /// Reschedules the blocked watchers of a stream. Begins with watch id `from` and visits a limited number of watchers.
     /// Returns the watch id to continue with, if there are more.
-    pub fn resume(&mut self, stream_id: u64, from: i64) -> Option<i64> {
+    pub(crate) fn resume(&mut self, stream_id: u64, from: i64) -> Option<i64> {
         let mut watchers = self.streams.get(&stream_id)?.ids.range(from..);
         let visited = watchers.by_ref().take(WATCHERS_PER_STEP);
         let is_blocked = |id: &Id| {
@@ -235,7 +235,7 @@ impl State {
     }
 
     /// Moves the unsynced watchers to `overtaken` whose next revision is compacted and no longer in the ring.
-    pub fn note_overtaken(&mut self, compacted: Revision) {
+    pub(crate) fn note_overtaken(&mut self, compacted: Revision) {
         while let Some((next, id)) = self.unsynced.first().copied() {
             if next >= compacted || next > self.ring.evicted_up_to() {
                 return;
@@ -247,7 +247,7 @@ impl State {
 
     /// Like [`State::schedule_watcher`], but never serves compacted revisions from the ring: whether a watch can be
     /// resumed must not depend on what a member happens to have in memory.
-    pub fn schedule_resumed(&mut self, id: Id, compacted: Revision) {
+    pub(crate) fn schedule_resumed(&mut self, id: Id, compacted: Revision) {
         match self.watchers.get_mut(id) {
             Some(entry) if entry.next < compacted => {
                 entry.sync_state = SyncState::Overtaken;
@@ -258,7 +258,7 @@ impl State {
     }
 
     /// Adds a watcher to the index or to `unsynced`, depending on its `next`.
-    pub fn schedule_watcher(&mut self, id: Id) {
+    pub(crate) fn schedule_watcher(&mut self, id: Id) {
         let Some(entry) = self.watchers.get_mut(id) else {
             return;
         };
@@ -312,7 +312,7 @@ impl State {
     }
 
     /// Removes a watcher completely.
-    pub fn remove(&mut self, id: Id) -> Option<Entry> {
+    pub(crate) fn remove(&mut self, id: Id) -> Option<Entry> {
         self.unschedule_watcher(id);
         let entry = self.watchers.remove(id)?;
         if let Some(stream) = self.streams.get_mut(&entry.stream) {
@@ -332,7 +332,7 @@ impl State {
     }
 
     /// Returns the statistics that the state has.
-    pub fn stats(&self) -> Stats {
+    pub(crate) fn stats(&self) -> Stats {
         Stats {
             streams: self.streams.len() as u64,
             watchers: self.watchers.len() as u64,

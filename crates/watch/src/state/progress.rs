@@ -24,7 +24,7 @@ pub(crate) enum Occasion {
 }
 
 impl ProgressTimer {
-    pub fn new(interval: Duration) -> ProgressTimer {
+    pub(crate) fn new(interval: Duration) -> ProgressTimer {
         ProgressTimer {
             interval,
             due: BTreeSet::new(),
@@ -35,7 +35,7 @@ impl ProgressTimer {
     }
 
     /// Adds a stream, unless it is already there.
-    pub fn add(&mut self, stream: u64) {
+    pub(crate) fn add(&mut self, stream: u64) {
         self.streams.entry(stream).or_insert_with(|| {
             self.unscheduled.push(stream);
             None
@@ -43,19 +43,19 @@ impl ProgressTimer {
     }
 
     /// Removes a stream.
-    pub fn remove(&mut self, stream: u64) {
+    pub(crate) fn remove(&mut self, stream: u64) {
         if let Some(Some(at)) = self.streams.remove(&stream) {
             self.due.remove(&(at, stream));
         }
     }
 
     /// Returns whether streams wait for their first due time.
-    pub fn has_unscheduled(&self) -> bool {
+    pub(crate) fn has_unscheduled(&self) -> bool {
         !self.unscheduled.is_empty()
     }
 
     /// Returns the streams that are due, in order, and schedules each again after an interval.
-    pub fn take_due(&mut self, now: Duration) -> Vec<u64> {
+    pub(crate) fn take_due(&mut self, now: Duration) -> Vec<u64> {
         for stream in std::mem::take(&mut self.unscheduled) {
             self.schedule(stream, now + self.interval_of(stream));
         }
@@ -81,7 +81,7 @@ impl ProgressTimer {
     }
 
     /// Returns when the next stream is due.
-    pub fn next(&self) -> Option<Duration> {
+    pub(crate) fn next(&self) -> Option<Duration> {
         self.due.first().map(|(at, _)| *at)
     }
 

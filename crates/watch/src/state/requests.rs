@@ -19,7 +19,7 @@ const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 impl State {
     /// Handles a create request. Returns the watch id if a watcher was created.
     #[seeded_bug(WatchBug::ConfirmedEarly, position(..) => current)]
-    pub fn create(
+    pub(crate) fn create(
         &mut self,
         stream_id: u64,
         request: &WatchCreateRequest,
@@ -88,7 +88,7 @@ impl State {
     }
 
     /// Rejects a create request.
-    pub fn reject(
+    pub(crate) fn reject(
         &mut self,
         stream_id: u64,
         request: &WatchCreateRequest,
@@ -113,7 +113,7 @@ impl State {
     }
 
     /// Cancels a watcher and sends the response. Does nothing if the id is unknown.
-    pub fn cancel(&mut self, stream_id: u64, watch_id: i64, reason: &str, wakers: &mut Vec<Waker>) {
+    pub(crate) fn cancel(&mut self, stream_id: u64, watch_id: i64, reason: &str, wakers: &mut Vec<Waker>) {
         let Some(id) = self
             .streams
             .get(&stream_id)
@@ -142,7 +142,7 @@ impl State {
     }
 
     /// Cancels a watcher that may have missed a compacted change. As in etcd, the header revision is 0 and there is no reason.
-    pub fn cancel_compacted(&mut self, id: Id, compacted: Revision, wakers: &mut Vec<Waker>) {
+    pub(crate) fn cancel_compacted(&mut self, id: Id, compacted: Revision, wakers: &mut Vec<Waker>) {
         let Some(Entry { watcher, .. }) = self.remove(id) else {
             return;
         };
@@ -157,7 +157,7 @@ impl State {
     }
 
     /// Cancels the watchers that have waited for a revision which a recovery has now skipped.
-    pub fn cancel_lost(&mut self, wakers: &mut Vec<Waker>) {
+    pub(crate) fn cancel_lost(&mut self, wakers: &mut Vec<Waker>) {
         let view = self.store.view();
         let ids = self.streams.values().flat_map(|stream| stream.ids.values());
         let lost =
@@ -170,7 +170,7 @@ impl State {
     /// Sends a progress response for all watchers of a stream, unless one waits for its start revision. If one is not
     /// synced, the response follows when it has caught up.
     #[seeded_bug(SeededBug::ProgressBeforeEvents, has_unsynced => false)]
-    pub fn report_progress(&mut self, stream_id: u64, wakers: &mut Vec<Waker>) {
+    pub(crate) fn report_progress(&mut self, stream_id: u64, wakers: &mut Vec<Waker>) {
         let Some(stream) = self.streams.get_mut(&stream_id) else {
             return;
         };
@@ -194,7 +194,7 @@ impl State {
     /// Sends progress responses to the watchers of a stream that requested them, if they are synced. The interval's report
     /// leaves out those that received an event since the last one. Begins with watch id `from` and visits a limited
     /// number of watchers. Returns the watch id to continue with, if there are more.
-    pub fn report_idle(
+    pub(crate) fn report_idle(
         &mut self,
         stream_id: u64,
         occasion: Occasion,
@@ -231,7 +231,7 @@ fn position(next: Revision, current: Revision) -> Revision {
 
 impl Stream {
     /// Returns whether a progress response waits for the watcher, if it starts after `revision`.
-    pub fn has_recorded_start(&self, watcher: &Watcher, revision: Revision) -> bool {
+    pub(crate) fn has_recorded_start(&self, watcher: &Watcher, revision: Revision) -> bool {
         watcher.start <= revision || self.not_started.contains(&(watcher.start, watcher.watch_id))
     }
 

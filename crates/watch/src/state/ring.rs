@@ -15,24 +15,24 @@ const REVISIONS_PER_STEP: usize = 4096;
 
 /// The changes of one revision. Their events are encoded once for all watchers.
 pub(crate) struct RevisionEvents {
-    pub changes: Arc<RevisionChanges>,
+    pub(crate) changes: Arc<RevisionChanges>,
     with_prev: OnceLock<Box<[OnceLock<Bytes>]>>,
 }
 
 impl RevisionEvents {
-    pub fn new(changes: Arc<RevisionChanges>) -> RevisionEvents {
+    pub(crate) fn new(changes: Arc<RevisionChanges>) -> RevisionEvents {
         RevisionEvents {
             changes,
             with_prev: OnceLock::new(),
         }
     }
 
-    pub fn revision(&self) -> Revision {
+    pub(crate) fn revision(&self) -> Revision {
         self.changes.revision
     }
 
     /// Returns the encoded event of a change, including the previous version if requested and available.
-    pub fn event(&self, change: usize, prev_kv: bool) -> Bytes {
+    pub(crate) fn event(&self, change: usize, prev_kv: bool) -> Bytes {
         let found = &self.changes.changes[change];
         if !prev_kv || found.prev_kv.is_empty() {
             return found.event.clone();
@@ -69,7 +69,7 @@ pub(crate) struct Ring {
 }
 
 impl Ring {
-    pub fn new(
+    pub(crate) fn new(
         evicted_up_to: Revision,
         revisions_max: usize,
         bytes_max: usize,
@@ -87,12 +87,12 @@ impl Ring {
     }
 
     /// Returns the newest evicted revision. The ring has all revisions after it.
-    pub fn evicted_up_to(&self) -> Revision {
+    pub(crate) fn evicted_up_to(&self) -> Revision {
         self.evicted_up_to
     }
 
     /// Adds the next revision. `has_lag` says that some watcher is not synced.
-    pub fn push(&mut self, revision_events: Arc<RevisionEvents>, has_lag: bool) {
+    pub(crate) fn push(&mut self, revision_events: Arc<RevisionEvents>, has_lag: bool) {
         self.bytes += revision_events.bytes();
         self.revisions.push_back(revision_events);
         if has_lag && self.reserve_bytes > 0 && self.exceeds_usual_size() {
@@ -154,7 +154,7 @@ impl Ring {
     /// # Panics
     ///
     /// Panics if one is missing: watchers that catch up from the ring would silently miss its events.
-    pub fn check_invariants(&self, newest: Revision) {
+    pub(crate) fn check_invariants(&self, newest: Revision) {
         let mut last = self.evicted_up_to;
         for revision_events in &self.revisions {
             let revision = revision_events.revision();
@@ -187,7 +187,7 @@ impl Ring {
     }
 
     /// Removes everything. The next revision must come after `evicted_up_to`.
-    pub fn reset(&mut self, evicted_up_to: Revision) {
+    pub(crate) fn reset(&mut self, evicted_up_to: Revision) {
         self.revisions.clear();
         self.bytes = 0;
         self.evicted_up_to = evicted_up_to;
@@ -195,7 +195,12 @@ impl Ring {
 
     /// Returns up to `revisions_max` revisions from `from` on, which must not be evicted. Stops after the one that
     /// brings their size to `bytes_max`.
-    pub fn read(&self, from: Revision, revisions_max: usize, bytes_max: usize) -> Vec<Arc<RevisionEvents>> {
+    pub(crate) fn read(
+        &self,
+        from: Revision,
+        revisions_max: usize,
+        bytes_max: usize,
+    ) -> Vec<Arc<RevisionEvents>> {
         let first = self
             .revisions
             .partition_point(|revision_events| revision_events.revision() < from);

@@ -12,20 +12,25 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 /// Request of a watcher. Shared with the code that serves it without the hub's lock.
 pub(crate) struct Watcher {
     /// Watch id, unique within the stream.
-    pub watch_id: i64,
-    pub range: KeyRange,
+    pub(crate) watch_id: i64,
+    pub(crate) range: KeyRange,
     /// Requested start revision; 0 means the next one.
-    pub start: Revision,
-    pub prev_kv: bool,
-    pub fragment: bool,
-    pub progress_notify: bool,
-    pub kinds: Kinds,
-    pub queue: Arc<Queue>,
+    pub(crate) start: Revision,
+    pub(crate) prev_kv: bool,
+    pub(crate) fragment: bool,
+    pub(crate) progress_notify: bool,
+    pub(crate) kinds: Kinds,
+    pub(crate) queue: Arc<Queue>,
     cancelled: AtomicBool,
 }
 
 impl Watcher {
-    pub fn new(watch_id: i64, range: KeyRange, request: &WatchCreateRequest, queue: Arc<Queue>) -> Watcher {
+    pub(crate) fn new(
+        watch_id: i64,
+        range: KeyRange,
+        request: &WatchCreateRequest,
+        queue: Arc<Queue>,
+    ) -> Watcher {
         let filtered = |filter: FilterType| request.filters.contains(&(filter as i32));
         Watcher {
             watch_id,
@@ -43,12 +48,12 @@ impl Watcher {
         }
     }
 
-    pub fn wants(&self, kind: EventKind) -> bool {
+    pub(crate) fn wants(&self, kind: EventKind) -> bool {
         self.kinds.contains(kind)
     }
 
     /// Returns range, filters and `prev_kv`. Watchers with equal specs receive identical events.
-    pub fn spec(&self) -> WatchSpec {
+    pub(crate) fn spec(&self) -> WatchSpec {
         WatchSpec {
             range: self.range.clone(),
             kinds: self.kinds,
@@ -64,11 +69,11 @@ impl Watcher {
 
     /// Makes the queue reject further events for this watcher. Call it with the queue locked, so that no event follows
     /// the cancel response.
-    pub fn set_cancelled(&self) {
+    pub(crate) fn set_cancelled(&self) {
         self.cancelled.store(true, Ordering::Relaxed);
     }
 
-    pub fn is_cancelled(&self) -> bool {
+    pub(crate) fn is_cancelled(&self) -> bool {
         self.cancelled.load(Ordering::Relaxed)
     }
 }
@@ -124,15 +129,15 @@ pub(crate) fn watcher_bytes(range: &KeyRange) -> usize {
 
 /// A watcher in the hub's [`WatcherSlab`].
 pub(crate) struct Entry {
-    pub watcher: Arc<Watcher>,
+    pub(crate) watcher: Arc<Watcher>,
     /// Id of its stream.
-    pub stream: u64,
+    pub(crate) stream: u64,
     /// First revision that was not delivered yet. Not updated while the watcher is synced: it has then received
     /// everything up to the hub's revision, or waits for a later one. Not updated during a pass either.
-    pub next: Revision,
-    pub sync_state: SyncState,
+    pub(crate) next: Revision,
+    pub(crate) sync_state: SyncState,
     /// Whether it received no event since the stream's last progress report.
-    pub idle: bool,
+    pub(crate) idle: bool,
 }
 
 /// Synchronization state of a watcher.
@@ -176,7 +181,7 @@ impl WatcherSlab {
         self.excess.store(excess, Ordering::Relaxed);
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.entries.len() - self.free.len()
     }
 
@@ -190,7 +195,7 @@ impl WatcherSlab {
         self.entries.len() as Id
     }
 
-    pub fn insert(&mut self, entry: Entry) -> Id {
+    pub(crate) fn insert(&mut self, entry: Entry) -> Id {
         self.set_bytes(self.bytes + watcher_bytes(&entry.watcher.range));
         match self.free.pop() {
             Some(id) => {
@@ -204,7 +209,7 @@ impl WatcherSlab {
         }
     }
 
-    pub fn remove(&mut self, id: Id) -> Option<Entry> {
+    pub(crate) fn remove(&mut self, id: Id) -> Option<Entry> {
         let entry = self.entries.get_mut(id as usize)?.take()?;
         // Otherwise its pass still holds it.
         if entry.sync_state != SyncState::CatchingUp {
@@ -220,23 +225,23 @@ impl WatcherSlab {
     }
 
     /// Returns the synced watchers.
-    pub fn synced(&self) -> Vec<Id> {
+    pub(crate) fn synced(&self) -> Vec<Id> {
         let is_synced = |entry: &Entry| matches!(entry.sync_state, SyncState::Synced { .. });
         let synced = self.iter().filter(|(_, entry)| is_synced(entry));
         synced.map(|(id, _)| id).collect()
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (Id, &Entry)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Id, &Entry)> {
         (0..)
             .zip(&self.entries)
             .filter_map(|(id, entry)| Some((id, entry.as_ref()?)))
     }
 
-    pub fn get(&self, id: Id) -> Option<&Entry> {
+    pub(crate) fn get(&self, id: Id) -> Option<&Entry> {
         self.entries.get(id as usize)?.as_ref()
     }
 
-    pub fn get_mut(&mut self, id: Id) -> Option<&mut Entry> {
+    pub(crate) fn get_mut(&mut self, id: Id) -> Option<&mut Entry> {
         self.entries.get_mut(id as usize)?.as_mut()
     }
 }

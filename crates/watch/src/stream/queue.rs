@@ -44,7 +44,6 @@ const RESPONSE_BYTES: usize = 2 * size_of::<Item>();
 const UNCHARGED_RESPONSES: usize = if cfg!(debug_assertions) { 2 } else { 8 };
 
 /// Is charged for the responses in the queue of a stream. Called under the hub's lock, so it must be quick.
-#[doc(hidden)]
 pub trait QueueMemory: Send + Sync {
     /// Changes the charge to `bytes`, and returns whether that was possible. A decrease always is. `is_awaited` says that
     /// the client has read everything else.
@@ -134,7 +133,6 @@ impl Item {
 }
 
 /// The next thing to do for a stream.
-#[doc(hidden)]
 pub enum Delivery {
     /// Send this response.
     Ready(Response),
@@ -146,10 +144,10 @@ pub enum Delivery {
 
 /// A response taken from the queue.
 pub(crate) struct DequeuedResponse {
-    pub delivery: Delivery,
-    pub fragment: bool,
+    pub(crate) delivery: Delivery,
+    pub(crate) fragment: bool,
     /// Whether there is room again for blocked watchers.
-    pub has_room: bool,
+    pub(crate) has_room: bool,
 }
 
 /// Events for a watcher.
@@ -171,7 +169,7 @@ pub(crate) enum EnqueueResult {
 }
 
 impl Queue {
-    pub fn new(
+    pub(crate) fn new(
         responses_max: usize,
         bytes_max: usize,
         joins_responses: bool,
@@ -194,7 +192,7 @@ impl Queue {
     /// Events that the previous response shares take little additional memory and are accepted by a full queue. So identical
     /// watchers of a stream stay together and are served together again. A stream thus holds at most one additional
     /// response for each of its watchers.
-    pub fn enqueue_events(
+    pub(crate) fn enqueue_events(
         &self,
         watcher: &Watcher,
         revision: Revision,
@@ -303,7 +301,7 @@ impl Queue {
 
     /// Queues a progress response. Drops it if there is no room, because the next one replaces it. Updates the last queued
     /// response instead if it reports the progress of the same watchers.
-    pub fn enqueue_progress(&self, watch_id: i64, revision: Revision, wakers: &mut Vec<Waker>) {
+    pub(crate) fn enqueue_progress(&self, watch_id: i64, revision: Revision, wakers: &mut Vec<Waker>) {
         let mut inner = self.inner.lock();
         if let Some(last) = inner.items.back_mut().filter(|last| last.is_progress(watch_id)) {
             last.response.message.header = header(revision);
@@ -324,7 +322,12 @@ impl Queue {
     }
 
     /// Queues a control response. `ends` is the watcher that receives no events after it.
-    pub fn enqueue_control(&self, response: WatchResponse, ends: Option<&Watcher>, wakers: &mut Vec<Waker>) {
+    pub(crate) fn enqueue_control(
+        &self,
+        response: WatchResponse,
+        ends: Option<&Watcher>,
+        wakers: &mut Vec<Waker>,
+    ) {
         let mut inner = self.inner.lock();
         if let Some(watcher) = ends {
             watcher.set_cancelled();
@@ -342,7 +345,7 @@ impl Queue {
     }
 
     /// Returns ready when the response to another request fits.
-    pub fn poll_control_room(&self, cx: &mut Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_control_room(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut inner = self.inner.lock();
         if inner.closed || inner.control_responses < CONTROL_RESPONSES_PAUSE {
             return Poll::Ready(());
@@ -352,7 +355,7 @@ impl Queue {
     }
 
     /// Returns the next response; `None` once the queue is closed and empty.
-    pub fn poll_next_response(&self, cx: &mut Context<'_>) -> Poll<Option<DequeuedResponse>> {
+    pub(crate) fn poll_next_response(&self, cx: &mut Context<'_>) -> Poll<Option<DequeuedResponse>> {
         let mut inner = self.inner.lock();
         inner.sending = inner.items.front().and_then(Item::recipient);
         // Not only when the queue is empty: the small events of other watchers may keep it from ever being so.
@@ -437,16 +440,16 @@ impl Queue {
     }
 
     /// Wakes the receiver without a response.
-    pub fn wake(&self, wakers: &mut Vec<Waker>) {
+    pub(crate) fn wake(&self, wakers: &mut Vec<Waker>) {
         wakers.extend(self.inner.lock().receiver.take());
     }
 
-    pub fn set_watchers(&self, watchers: usize) {
+    pub(crate) fn set_watchers(&self, watchers: usize) {
         self.inner.lock().watchers = watchers;
     }
 
     /// Closes the stream and wakes the receiver. Returns the queued responses.
-    pub fn close(&self, wakers: &mut Vec<Waker>) -> UnsentResponses {
+    pub(crate) fn close(&self, wakers: &mut Vec<Waker>) -> UnsentResponses {
         self.close_locked(&mut self.inner.lock(), wakers)
     }
 

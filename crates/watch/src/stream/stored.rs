@@ -10,7 +10,6 @@ use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 /// The events of one large revision for one watcher. Reading them can wait for the disk.
-#[doc(hidden)]
 pub struct StoredResponse {
     /// The response without its events.
     pub message: WatchResponse,
@@ -23,7 +22,6 @@ pub struct StoredResponse {
 }
 
 /// Sizes of events as fields of a response.
-#[doc(hidden)]
 #[derive(Clone, Copy, Default)]
 #[non_exhaustive]
 pub struct StoredSize {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use watch::Options;
 
 #[derive(Clone, Debug)]
-pub enum Step {
+pub(crate) enum Step {
     Write {
         requests: Vec<Vec<Op>>,
         published: bool,
@@ -42,7 +42,7 @@ pub enum Step {
 }
 
 #[derive(Clone, Debug)]
-pub struct Watch {
+pub(crate) struct Watch {
     pub range: KeyRange,
     /// Relative to the current revision; `None` for "from now on".
     pub start: Option<i64>,
@@ -119,7 +119,7 @@ fn watch() -> impl Strategy<Value = Watch> {
         })
 }
 
-pub fn step() -> impl Strategy<Value = Step> {
+pub(crate) fn step() -> impl Strategy<Value = Step> {
     let requests = prop::collection::vec(request(), 1..4);
     prop_oneof![
         12 => (requests, prop::bool::weighted(0.97))
@@ -136,7 +136,7 @@ pub fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-pub fn options() -> impl Strategy<Value = Options> {
+pub(crate) fn options() -> impl Strategy<Value = Options> {
     (1..20usize, 0..3usize, 100..2000usize).prop_map(|(ring, queue, bytes)| Options {
         ring_revisions_max: ring,
         queue_responses_max: queue,

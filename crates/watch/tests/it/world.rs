@@ -13,7 +13,7 @@ use storage::faulty::FaultyBackend;
 use storage::memory::MemoryBackend;
 use watch::{Hub, Options, WatchReceiver};
 
-pub struct World {
+pub(crate) struct World {
     pub(crate) backend: Arc<FaultyBackend>,
     pub store: Store,
     pub writer: Writer,
@@ -23,13 +23,13 @@ pub struct World {
 
 /// One operation of a request.
 #[derive(Clone, Debug)]
-pub enum Op {
+pub(crate) enum Op {
     Put(String, String),
     Delete(KeyRange),
 }
 
 impl World {
-    pub fn new(options: Options) -> World {
+    pub(crate) fn new(options: Options) -> World {
         let backend = Arc::new(FaultyBackend::new(Arc::new(MemoryBackend::new())));
         let (store, writer) = Store::open(backend.clone(), mvcc::Options::default()).unwrap();
         World {
@@ -42,7 +42,7 @@ impl World {
     }
 
     /// Commits one request and publishes it.
-    pub fn write(&mut self, ops: &[Op]) -> Revision {
+    pub(crate) fn write(&mut self, ops: &[Op]) -> Revision {
         let revision = self.stage(ops);
         let changes = self.writer.commit().unwrap();
         self.hub.publish(changes);
@@ -53,14 +53,14 @@ impl World {
     }
 
     /// Commits one request without publishing it, as if it had arrived with a snapshot.
-    pub fn write_unpublished(&mut self, ops: &[Op]) -> Revision {
+    pub(crate) fn write_unpublished(&mut self, ops: &[Op]) -> Revision {
         let revision = self.stage(ops);
         self.writer.commit().unwrap();
         revision
     }
 
     /// Executes one request without committing it.
-    pub fn stage(&mut self, ops: &[Op]) -> Revision {
+    pub(crate) fn stage(&mut self, ops: &[Op]) -> Revision {
         let mut tx = self.writer.begin();
         for op in ops {
             match op {
@@ -75,14 +75,14 @@ impl World {
         tx.finish()
     }
 
-    pub fn compact(&mut self, revision: i64) -> Result<(), mvcc::Error> {
+    pub(crate) fn compact(&mut self, revision: i64) -> Result<(), mvcc::Error> {
         self.writer.compact(Revision(revision))?;
         self.hub.publish(self.writer.commit()?);
         Ok(())
     }
 
     /// Calls `tick` until the hub has nothing more to do at this time.
-    pub fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         for _ in 0..100_000 {
             match self.hub.tick(self.now).unwrap() {
                 Some(at) if at <= self.now => {}
@@ -94,7 +94,7 @@ impl World {
 }
 
 /// Returns the next response if one is ready.
-pub fn poll(responses: &mut WatchReceiver) -> Option<WatchResponse> {
+pub(crate) fn poll(responses: &mut WatchReceiver) -> Option<WatchResponse> {
     match responses.poll_next(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(response) => Some(response.expect("the stream is open")),
         Poll::Pending => None,
@@ -102,19 +102,19 @@ pub fn poll(responses: &mut WatchReceiver) -> Option<WatchResponse> {
 }
 
 /// Returns all responses that are ready.
-pub fn drain(responses: &mut WatchReceiver) -> Vec<WatchResponse> {
+pub(crate) fn drain(responses: &mut WatchReceiver) -> Vec<WatchResponse> {
     std::iter::from_fn(|| poll(responses)).collect()
 }
 
 /// A decoded event.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Event {
+pub(crate) struct Event {
     pub kind: EventKind,
     pub kv: mvccpb::KeyValue,
     pub prev: Option<mvccpb::KeyValue>,
 }
 
-pub fn events(response: &WatchResponse) -> Vec<Event> {
+pub(crate) fn events(response: &WatchResponse) -> Vec<Event> {
     let decode = |encoded: &Bytes| {
         let event = mvccpb::Event::decode(encoded.clone()).unwrap();
         let kv = |encoded: &Bytes| mvccpb::KeyValue::decode(encoded.clone()).unwrap();

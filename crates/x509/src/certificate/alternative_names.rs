@@ -14,14 +14,14 @@ pub(crate) const IP: u8 = primitive(7);
 /// The alternative names of a certificate, by type.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct AlternativeNames {
-    pub emails: Vec<String>,
-    pub dns: Vec<String>,
-    pub uris: Vec<String>,
-    pub ips: Vec<IpAddr>,
+    pub(crate) emails: Vec<String>,
+    pub(crate) dns: Vec<String>,
+    pub(crate) uris: Vec<String>,
+    pub(crate) ips: Vec<IpAddr>,
 }
 
 impl AlternativeNames {
-    pub fn read(value: &mut Reader<'_>) -> Option<AlternativeNames> {
+    pub(crate) fn read(value: &mut Reader<'_>) -> Option<AlternativeNames> {
         let mut names = AlternativeNames::default();
         for (tag, content) in value.enter(SEQUENCE)?.all(Reader::any)? {
             let text = || String::from_utf8_lossy(content).into_owned();
@@ -37,7 +37,7 @@ impl AlternativeNames {
     }
 
     /// Returns an error if Go cannot parse one of the names.
-    pub fn flaw(&self) -> Option<Error> {
+    pub(crate) fn flaw(&self) -> Option<Error> {
         let mut texts = self.emails.iter().chain(&self.dns).chain(&self.uris);
         let is_valid = texts.all(|text| text.is_ascii())
             && self.uris.iter().all(|uri| syntax::uri_authority(uri).is_some());
@@ -45,7 +45,7 @@ impl AlternativeNames {
     }
 
     /// Returns whether a host name or an IP address is among the names.
-    pub fn cover(&self, host: &str) -> bool {
+    pub(crate) fn cover(&self, host: &str) -> bool {
         let bare = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
         match bare.unwrap_or(host).parse::<IpAddr>() {
             Ok(address) => self

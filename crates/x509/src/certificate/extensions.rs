@@ -36,25 +36,25 @@ const RESTRICTIONS: [&[u8]; 7] = [
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Extensions {
     /// `None` without basicConstraints.
-    pub is_ca: Option<bool>,
+    pub(crate) is_ca: Option<bool>,
     /// Maximum number of intermediate certificates below this one.
-    pub path_length: Option<u64>,
+    pub(crate) path_length: Option<u64>,
     /// Whether keyUsage has some usages, but not keyCertSign. Go ignores the other usages.
-    pub forbids_signing_certificates: bool,
+    pub(crate) forbids_signing_certificates: bool,
     /// Object identifiers of extendedKeyUsage. Empty for any purpose.
-    pub purposes: Vec<Vec<u8>>,
-    pub names: AlternativeNames,
-    pub name_constraints: Option<NameConstraints>,
-    pub policies: Policies,
-    pub subject_key_id: Vec<u8>,
-    pub authority_key_id: Vec<u8>,
+    pub(crate) purposes: Vec<Vec<u8>>,
+    pub(crate) names: AlternativeNames,
+    pub(crate) name_constraints: Option<NameConstraints>,
+    pub(crate) policies: Policies,
+    pub(crate) subject_key_id: Vec<u8>,
+    pub(crate) authority_key_id: Vec<u8>,
     /// The identifier of a critical extension whose meaning is not applied. Any other one takes precedence over name constraints.
-    pub unhandled: Option<String>,
+    pub(crate) unhandled: Option<String>,
 }
 
 impl Extensions {
     /// Parses the content of the field `extensions`. Adds to `flaws` what only Go rejects.
-    pub fn parse(mut field: Reader<'_>, flaws: &mut Vec<Error>) -> Result<Extensions, Error> {
+    pub(crate) fn parse(mut field: Reader<'_>, flaws: &mut Vec<Error>) -> Result<Extensions, Error> {
         let list = field.enter(SEQUENCE).and_then(|list| {
             list.all(|list| {
                 let mut fields = list.enter(SEQUENCE)?;

@@ -1,11 +1,11 @@
 //! Certificates (RFC 5280, section 4.1).
 
-pub mod alternative_names;
-pub mod extensions;
-pub mod name;
-pub mod name_constraints;
-pub mod policies;
-pub mod syntax;
+pub(crate) mod alternative_names;
+pub(crate) mod extensions;
+pub(crate) mod name;
+pub(crate) mod name_constraints;
+pub(crate) mod policies;
+pub(crate) mod syntax;
 
 use crate::der::{self, INTEGER, Reader, SEQUENCE, constructed, primitive};
 use crate::keys::public_key::Public;

@@ -27,14 +27,14 @@ const BMP_STRING: u8 = 0x1e;
 /// A distinguished name. As in Go, two names are equal only if their encodings are.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Name {
-    pub der: Vec<u8>,
+    pub(crate) der: Vec<u8>,
     /// Object identifiers and values.
     attributes: Vec<(Vec<u8>, String)>,
 }
 
 impl Name {
     /// Reads a name. A value that Go cannot decode adds to `flaws`.
-    pub fn read(reader: &mut Reader<'_>, flaws: &mut Vec<Error>) -> Option<Name> {
+    pub(crate) fn read(reader: &mut Reader<'_>, flaws: &mut Vec<Error>) -> Option<Name> {
         let der = reader.whole(SEQUENCE)?;
         let mut attribute = |set: &mut Reader<'_>| {
             let mut fields = set.enter(SEQUENCE)?;
@@ -58,7 +58,7 @@ impl Name {
     }
 
     /// Returns the last common name.
-    pub fn common_name(&self) -> Option<&str> {
+    pub(crate) fn common_name(&self) -> Option<&str> {
         let found = self.attributes.iter().rfind(|(oid, _)| oid == COMMON_NAME);
         found.map(|(_, value)| value.as_str())
     }

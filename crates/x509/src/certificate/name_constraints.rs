@@ -37,7 +37,7 @@ enum Base {
 }
 
 impl NameConstraints {
-    pub fn read(value: &mut Reader<'_>) -> Option<NameConstraints> {
+    pub(crate) fn read(value: &mut Reader<'_>) -> Option<NameConstraints> {
         let mut fields = value.enter(SEQUENCE)?;
         let mut subtrees = |number| {
             let list = fields.optional(constructed(number), Reader::take)?;
@@ -49,13 +49,13 @@ impl NameConstraints {
     }
 
     /// Returns whether all constraints have a type that [`NameConstraints::check`] applies.
-    pub fn is_supported(&self) -> bool {
+    pub(crate) fn is_supported(&self) -> bool {
         let mut all = self.permitted.iter().chain(&self.excluded);
         all.all(|subtree| subtree.base != Base::Unsupported)
     }
 
     /// Checks the names of a certificate below the CA.
-    pub fn check(&self, names: &AlternativeNames) -> Result<(), String> {
+    pub(crate) fn check(&self, names: &AlternativeNames) -> Result<(), String> {
         let unparsable = |name| format!("{name:?} cannot be matched against constraints");
         if let Some(flaw) = names.flaw() {
             return Err(flaw.to_string());

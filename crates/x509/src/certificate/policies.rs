@@ -9,12 +9,12 @@ const ANY_POLICY: &[u8] = b"\x55\x1d\x20\x00";
 /// The four extensions about policies. The limits count certificates further down the chain.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Policies {
-    pub asserted: BTreeSet<Vec<u8>>,
+    pub(crate) asserted: BTreeSet<Vec<u8>>,
     /// Policies of the issuer, and their names in the certificates below.
-    pub mappings: Vec<(Vec<u8>, Vec<u8>)>,
-    pub require_explicit: Option<u64>,
-    pub inhibit_mapping: Option<u64>,
-    pub inhibit_any: Option<u64>,
+    pub(crate) mappings: Vec<(Vec<u8>, Vec<u8>)>,
+    pub(crate) require_explicit: Option<u64>,
+    pub(crate) inhibit_mapping: Option<u64>,
+    pub(crate) inhibit_any: Option<u64>,
 }
 
 /// Returns whether a chain, from the leaf to the root, meets the policy requirements of its CAs.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use storage::memory::MemoryBackend;
 use support::SplitMix64;
 
-pub const SEEDS: u64 = 150;
+pub(super) const SEEDS: u64 = 150;
 const REQUESTS: usize = 8;
 
 impl History {
@@ -30,7 +30,7 @@ impl History {
     }
 
     /// Returns whether the state at an index is not after the target.
-    pub fn is_before(&self, index: usize, target: Target) -> bool {
+    pub(super) fn is_before(&self, index: usize, target: Target) -> bool {
         match target {
             Target::Latest => true,
             Target::Time(time_ms) => self.states[index].time_ms <= time_ms,
@@ -256,7 +256,7 @@ fn check_removal(context: &Context<'_>, histories: &[History], accept_loss: bool
 }
 
 /// Stores the histories, and provides the means to restore them.
-pub fn with_context<T>(histories: &[History], work: impl FnOnce(&Context<'_>) -> T) -> T {
+pub(super) fn with_context<T>(histories: &[History], work: impl FnOnce(&Context<'_>) -> T) -> T {
     let dir = tempfile::tempdir().unwrap();
     work(&Context {
         reader: &reader(histories),

@@ -17,7 +17,7 @@ type Generator = fn(&mut SplitMix64) -> Request;
 
 /// The state after an entry.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct State {
+pub(super) struct State {
     pub revision: i64,
     pub time_ms: u64,
     pub hash: u32,
@@ -29,7 +29,7 @@ pub struct State {
 
 /// An object in the destination.
 #[derive(Clone)]
-pub struct Stored {
+pub(super) struct Stored {
     pub object: Object,
     /// Indexes of the states that a segment leads to. A snapshot has one.
     pub first: usize,
@@ -39,14 +39,14 @@ pub struct Stored {
 }
 
 impl Stored {
-    pub fn is_snapshot(&self) -> bool {
+    pub(super) fn is_snapshot(&self) -> bool {
         matches!(self.object, Object::Snapshot(..))
     }
 }
 
 /// One timeline.
 #[derive(Clone)]
-pub struct History {
+pub(super) struct History {
     pub timeline: Timeline,
     /// States by index. Index 0 is the empty store.
     pub states: Vec<State>,
@@ -57,14 +57,14 @@ pub struct History {
 
 impl History {
     /// Creates a timeline whose first snapshot has at least `revision`, and loses or damages some of its objects.
-    pub fn new(random: &mut SplitMix64, timeline: Timeline, revision: i64) -> History {
+    pub(super) fn new(random: &mut SplitMix64, timeline: Timeline, revision: i64) -> History {
         let mut history = History::intact(random, timeline, revision);
         history.damage(random);
         history
     }
 
     /// Creates a timeline with all its objects, as a version without checksums after the frames does.
-    pub fn intact(random: &mut SplitMix64, timeline: Timeline, revision: i64) -> History {
+    pub(super) fn intact(random: &mut SplitMix64, timeline: Timeline, revision: i64) -> History {
         History::with_requests(random, timeline, revision, |random| {
             Request::Put(PutRequest {
                 key: random.below(4).to_string().into(),
@@ -74,7 +74,7 @@ impl History {
         })
     }
 
-    pub fn with_requests(
+    pub(super) fn with_requests(
         random: &mut SplitMix64,
         timeline: Timeline,
         revision: i64,
@@ -130,7 +130,7 @@ impl History {
     }
 
     /// Appends the checksum of the log to each object.
-    pub fn add_links(&mut self) {
+    pub(super) fn add_links(&mut self) {
         for stored in &mut self.objects {
             let link = self.states[stored.first - usize::from(!stored.is_snapshot())]
                 .link
@@ -242,7 +242,7 @@ impl History {
     }
 
     /// Stores some snapshots again before the next entry, as an idle cluster does.
-    pub fn repeat_snapshots(&mut self, random: &mut SplitMix64) {
+    pub(super) fn repeat_snapshots(&mut self, random: &mut SplitMix64) {
         for at in 0..self.objects.len() {
             let Stored { object, first, .. } = self.objects[at];
             let (Object::Snapshot(timeline, mut name), true) = (object, random.one_in(2)) else {
@@ -280,7 +280,7 @@ impl History {
 }
 
 /// Stores the objects of all histories.
-pub fn reader(histories: &[History]) -> Reader {
+pub(super) fn reader(histories: &[History]) -> Reader {
     let store = Arc::new(InMemory::new());
     let destination = Destination::new(store.clone(), "backup".into());
     let runtime = tokio::runtime::Builder::new_current_thread()

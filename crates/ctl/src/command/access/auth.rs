@@ -13,7 +13,7 @@ use rpc_client::pb::etcdserverpb::{
 };
 use serde_json::json;
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[
+pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "auth enable",
         args: &[],
@@ -35,7 +35,7 @@ pub const PAGES: &[Page] = &[
 ];
 
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Enable authentication. The root user must exist
     Enable {
         #[arg(hide = true)]
@@ -66,7 +66,7 @@ impl Command {
     }
 }
 
-pub async fn run(context: &Context, command: Command) -> Result {
+pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match command {
         Command::Enable { args } => {
             none(&args, "auth enable command does not accept any arguments")?;

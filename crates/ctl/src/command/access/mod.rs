@@ -1,6 +1,6 @@
 //! Commands for authentication, users and roles.
 
-pub mod application;
-pub mod auth;
-pub mod role;
-pub mod user;
+pub(crate) mod application;
+pub(crate) mod auth;
+pub(crate) mod role;
+pub(crate) mod user;

@@ -15,7 +15,7 @@ use rpc_client::pb::etcdserverpb::{
     AuthRoleListRequest, AuthRoleRevokePermissionRequest,
 };
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[
+pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "role add",
         args: &[("ROLE", "Role name")],
@@ -64,7 +64,7 @@ pub const PAGES: &[Page] = &[
 ];
 
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Add a role
     Add { args: Vec<String> },
     /// Delete a role
@@ -89,7 +89,7 @@ impl Command {
 }
 
 #[derive(Args, Debug)]
-pub struct Range {
+pub(crate) struct Range {
     args: Vec<String>,
     /// Apply to all keys that start with KEY
     #[arg(long)]
@@ -102,7 +102,7 @@ pub struct Range {
     all: bool,
 }
 
-pub async fn run(context: &Context, command: Command) -> Result {
+pub(crate) async fn run(context: &Context, command: Command) -> Result {
     let connect = || context.client_without_timeout();
     match command {
         Command::Add { args } => {

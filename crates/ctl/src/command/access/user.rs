@@ -14,7 +14,7 @@ use rpc_client::pb::etcdserverpb::{
 };
 use std::time::Duration;
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[
+pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "user add",
         args: &[(
@@ -71,7 +71,7 @@ const EMPTY_PASSWORD: &str = "empty password, with which anyone could log in. Ch
     with a certificate with `user add --no-password`";
 
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Add a user
     Add {
         args: Vec<String>,
@@ -138,7 +138,7 @@ async fn count_leases(client: &rpc_client::Client, user: &str) -> Option<usize> 
     Some(owners.filter(|owner| owner.user == user).count())
 }
 
-pub async fn run(context: &Context, command: Command) -> Result {
+pub(crate) async fn run(context: &Context, command: Command) -> Result {
     let connect = || context.client_without_timeout();
     match command {
         Command::Add {

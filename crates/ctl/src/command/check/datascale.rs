@@ -14,7 +14,7 @@ use serde_json::json;
 use std::cell::RefCell;
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     #[arg(hide = true)]
     args: Vec<String>,
     /// Number of keys: s (10,000), m (100,000), l (1,000,000) or xl (3,000,000)
@@ -35,7 +35,7 @@ const KEY_LEN: usize = 512;
 const VALUE_LEN: usize = 512;
 const METRIC: &str = "process_resident_memory_bytes";
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let (keys, clients_count) = match &*flags.load {
         "s" | "small" => (10_000, 50),
         "m" | "medium" => (100_000, 200),

@@ -14,7 +14,7 @@ use rpc_client::Client;
 use rpc_client::kv::prefix_end;
 use rpc_client::pb::etcdserverpb::{CompactionRequest, DefragmentRequest, DeleteRangeRequest, RangeRequest};
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[
+pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "check perf",
         args: &[],
@@ -40,7 +40,7 @@ pub const PAGES: &[Page] = &[
 ];
 
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Write for 60 seconds and check throughput and latency
     Perf(perf::Flags),
     /// Write many keys and measure the server's memory usage
@@ -48,7 +48,7 @@ pub enum Command {
     Datascale(datascale::Flags),
 }
 
-pub async fn run(context: &Context, command: Command) -> Result {
+pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match command {
         Command::Perf(flags) => perf::run(context, flags).await,
         Command::Datascale(flags) => datascale::run(context, flags).await,

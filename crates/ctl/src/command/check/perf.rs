@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     #[arg(hide = true)]
     args: Vec<String>,
     /// Load: s (150 writes/s), m (1,000), l (8,000) or xl (15,000)
@@ -63,7 +63,7 @@ impl Load {
     }
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let load = Load::parse(&flags.load)?;
     let mut clients = Vec::new();
     for _ in 0..load.clients {

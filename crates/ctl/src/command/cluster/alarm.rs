@@ -10,7 +10,7 @@ use rpc_client::Client;
 use rpc_client::pb::etcdserverpb::alarm_request::AlarmAction;
 use rpc_client::pb::etcdserverpb::{AlarmMember, AlarmRequest, AlarmResponse};
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[
+pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "alarm list",
         args: &[],
@@ -27,7 +27,7 @@ pub const PAGES: &[Page] = &[
 ];
 
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Clear all alarms. Fix their cause first
     Disarm {
         #[arg(hide = true)]
@@ -46,7 +46,7 @@ impl Command {
     }
 }
 
-pub async fn run(context: &Context, command: Command) -> Result {
+pub(crate) async fn run(context: &Context, command: Command) -> Result {
     let response = match command {
         Command::Disarm { args } => {
             none(&args, "alarm disarm command accepts no arguments")?;
@@ -60,7 +60,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
     context.print(Report::Alarm(&response))
 }
 
-pub async fn list(client: &Client) -> rpc_client::Result<AlarmResponse> {
+pub(crate) async fn list(client: &Client) -> rpc_client::Result<AlarmResponse> {
     client.alarm(AlarmRequest::default()).await
 }
 

@@ -12,7 +12,7 @@ use rpc_client::pb::etcdserverpb::DefragmentRequest;
 use serde_json::json;
 use tokio::time::Instant;
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "defrag",
     args: &[],
     examples: &[(
@@ -22,7 +22,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     #[arg(hide = true)]
     args: Vec<String>,
     /// Defragment all members, not only those in --endpoints
@@ -30,7 +30,7 @@ pub struct Flags {
     cluster: bool,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let (mut failed, mut results) = (false, Vec::new());
     let endpoints = context.endpoints(flags.cluster).await?;
     for (number, endpoint) in (1..).zip(&endpoints) {

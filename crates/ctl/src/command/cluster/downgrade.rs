@@ -8,7 +8,7 @@ use clap::Subcommand;
 use rpc_client::pb::etcdserverpb::DowngradeRequest;
 use rpc_client::pb::etcdserverpb::downgrade_request::DowngradeAction;
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[
+pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "downgrade validate",
         args: &[("VERSION", "Target version, such as 3.6")],
@@ -33,7 +33,7 @@ pub const PAGES: &[Page] = &[
 ];
 
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Check whether the cluster can be downgraded to a version
     Validate { args: Vec<String> },
     /// Start a downgrade to a version
@@ -51,7 +51,7 @@ impl Command {
     }
 }
 
-pub async fn run(context: &Context, command: Command) -> Result {
+pub(crate) async fn run(context: &Context, command: Command) -> Result {
     let (action, version) = match &command {
         Command::Validate { args } => (DowngradeAction::Validate, target(args)?),
         Command::Enable { args } => (DowngradeAction::Enable, target(args)?),

@@ -26,7 +26,7 @@ const COMPARE_HISTORIES: &str = "Compare both sides with `quorateutl split-brain
     See docs/recover/split-brain.md#choose-a-side";
 
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[
+pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "endpoint health",
         args: &[],
@@ -61,7 +61,7 @@ pub const PAGES: &[Page] = &[
 
 #[derive(Args, Debug)]
 #[command(infer_subcommands = true)]
-pub struct Flags {
+pub(crate) struct Flags {
     /// Query all members, not only those in --endpoints
     #[arg(long, global = true)]
     cluster: bool,
@@ -93,7 +93,7 @@ enum Command {
     },
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let endpoints = context.endpoints(flags.cluster).await?;
     match flags.command {
         Command::Health { .. } => health(context, endpoints).await,
@@ -314,7 +314,7 @@ fn split_brain(findings: &[Finding], errors: &[String], endpoint: &str) -> Optio
 }
 
 /// Returns the status of one endpoint, and the connection to it. The inner error concerns only this endpoint.
-pub async fn status_at(
+pub(crate) async fn status_at(
     context: &Context,
     endpoint: &str,
 ) -> Result<rpc_client::Result<(Client, StatusResponse)>> {

@@ -12,7 +12,7 @@ use rpc_client::pb::quorate::console::v1::{OverviewRequest, OverviewResponse};
 use std::time::Duration;
 
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "events",
     args: &[],
     examples: &[
@@ -25,7 +25,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     #[arg(hide = true)]
     args: Vec<String>,
     /// Show only events newer than this, such as 10m
@@ -36,7 +36,7 @@ pub struct Flags {
     warnings: bool,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     none(&flags.args, "events command accepts no arguments")?;
     let request = OverviewRequest {
         with_timeline: true,

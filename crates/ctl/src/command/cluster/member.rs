@@ -14,7 +14,7 @@ use rpc_client::pb::etcdserverpb::{
     MemberUpdateRequest,
 };
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[
+pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "member add",
         args: &[("NAME", "Name of the new member")],
@@ -52,7 +52,7 @@ pub const PAGES: &[Page] = &[
 ];
 
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Add a member
     Add {
         args: Vec<String>,
@@ -99,7 +99,7 @@ impl Command {
 
 const NO_ID: &str = "member ID is not provided";
 
-pub async fn run(context: &Context, command: Command) -> Result {
+pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match command {
         Command::Add {
             args,

@@ -1,15 +1,15 @@
 //! Commands that inspect and maintain a cluster.
 
-pub mod alarm;
-pub mod defrag;
-pub mod downgrade;
-pub mod endpoint;
-pub mod events;
-pub mod member;
-pub mod move_leader;
+pub(crate) mod alarm;
+pub(crate) mod defrag;
+pub(crate) mod downgrade;
+pub(crate) mod endpoint;
+pub(crate) mod events;
+pub(crate) mod member;
+pub(crate) mod move_leader;
 mod rankings;
 mod replica_lags;
 mod sides;
-pub mod snapshot;
+pub(crate) mod snapshot;
 mod snapshot_source;
-pub mod top;
+pub(crate) mod top;

@@ -12,7 +12,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use rpc_client::pb::etcdserverpb::MoveLeaderRequest;
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "move-leader",
     args: &[("MEMBER", "Name or ID of the new leader")],
     examples: &[(
@@ -22,11 +22,11 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<String>,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let target = single(&flags.args, "move-leader command needs 1 argument")?;
     let target_id = resolve(context, target).await?;
     let ask = |endpoint| status_at(context, endpoint);

@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Prints a line for each replica, and for each learner that is lost. Scripts read the list, so these lines go to
 /// standard error.
-pub async fn print(context: &Context, client: &Client, members: &[Member]) {
+pub(crate) async fn print(context: &Context, client: &Client, members: &[Member]) {
     let has_started = |member: &&Member| member.is_learner && !member.client_urls.is_empty();
     let learners = Vec::from_iter(members.iter().filter(has_started));
     if learners.is_empty() || !matches!(context.printer.format, Format::Simple | Format::Table) {
@@ -43,7 +43,7 @@ pub async fn print(context: &Context, client: &Client, members: &[Member]) {
 }
 
 /// Warns if the learner that is about to be promoted is a replica, or is lost.
-pub async fn warn_of_promotion(context: &Context, client: &Client, id: u64) {
+pub(crate) async fn warn_of_promotion(context: &Context, client: &Client, id: u64) {
     let find = async {
         let listed = client
             .member_list(MemberListRequest { linearizable: false })

@@ -18,7 +18,7 @@ use std::path::Path;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::Instant;
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "snapshot save",
     args: &[("FILE", "File to write")],
     examples: &[(
@@ -28,7 +28,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Save a snapshot of the store to a file
     Save { args: Vec<String> },
 }
@@ -39,7 +39,7 @@ const SECTOR_LEN: u64 = 512;
 /// Bytes between two syncs. One sync of the whole file would stall the log of a member on the same disk.
 const SYNC_BYTES: usize = 4 << 20;
 
-pub async fn run(context: &Context, Command::Save { args }: Command) -> Result {
+pub(crate) async fn run(context: &Context, Command::Save { args }: Command) -> Result {
     let path = single(&args, "snapshot save expects one argument <filename>")?;
     let endpoint = super::snapshot_source::choose(context).await?;
     let part = format!("{path}.part");

@@ -16,7 +16,7 @@ use rpc_client::pb::quorate::console::v1::{OverviewRequest, OverviewResponse};
 use std::time::Duration;
 
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "top",
     args: &[],
     examples: &[
@@ -36,7 +36,7 @@ pub const PAGES: &[Page] = &[Page {
 const CLEAR: &str = "\x1b[H\x1b[2J";
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     #[arg(hide = true)]
     args: Vec<String>,
     /// Refresh interval
@@ -49,7 +49,7 @@ pub struct Flags {
     rankings: Rankings,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     /// Shorter intervals would only measure this command.
     const INTERVAL_MIN: Duration = Duration::from_millis(100);
     none(&flags.args, "top command accepts no arguments")?;

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const LOST: &str = "elect: session expired: the leadership is lost";
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "elect",
     args: &[
         ("ELECTION", "Election name"),
@@ -38,7 +38,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<String>,
     /// Observe the election: print each new leader
     #[arg(short, long)]
@@ -48,7 +48,7 @@ pub struct Flags {
     ttl: i64,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     if let Some(name) = flags.args.first() {
         crate::command::args::not_empty(name, "the name of the election")?;
     }

@@ -12,7 +12,7 @@ use rpc_client::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
 };
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[
+pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "lease grant",
         args: &[(
@@ -64,7 +64,7 @@ pub const PAGES: &[Page] = &[
 ];
 
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Grant a lease
     Grant { args: Vec<String> },
     /// Revoke a lease and delete its keys
@@ -112,7 +112,7 @@ impl Command {
     }
 }
 
-pub async fn run(context: &Context, command: Command) -> Result {
+pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match command {
         Command::Grant { args } => {
             let ttl = single(&args, "lease grant command needs TTL argument")?;

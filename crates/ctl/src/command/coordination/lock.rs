@@ -25,7 +25,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, MissedTickBehavior};
 
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "lock",
     args: &[
         ("LOCK", "Lock name"),
@@ -54,7 +54,7 @@ const TAKEN: u8 = 75;
 const LOST: &str = "session expired: the lock is lost";
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<String>,
     /// Time before the lock is released if this client disappears, in seconds or with a unit
     #[arg(value_name = "TTL", long, default_value_t = 10, value_parser = parse_ttl)]
@@ -105,7 +105,7 @@ pub(crate) fn check_order(flags: &ArgMatches) -> Result<(), &'static str> {
     }
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let Some((name, command)) = flags.args.split_first() else {
         return Err(Failure::arguments(
             "lock takes a lock name argument and an optional command to execute",
@@ -323,7 +323,7 @@ impl LockedJob<'_> {
 }
 
 /// Waits for SIGINT or SIGTERM.
-pub async fn interrupted() -> Result {
+pub(crate) async fn interrupted() -> Result {
     let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::io)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(Failure::io)?;
     tokio::select! {
@@ -334,7 +334,7 @@ pub async fn interrupted() -> Result {
 }
 
 /// Returns Go's text for the exit status of a program.
-pub fn status_text(status: ExitStatus) -> String {
+pub(crate) fn status_text(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("exit status {code}"),
         (None, Some(signal)) => format!("signal: {signal}"),

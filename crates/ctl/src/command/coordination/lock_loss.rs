@@ -14,7 +14,7 @@ const LEASE_GONE: &str = "The lease was revoked, or has expired.";
 const UNANSWERED: &str = "The cluster has not answered the renewals of the lease in time.";
 
 /// The state of a session when its key was lost.
-pub struct Loss<'a> {
+pub(crate) struct Loss<'a> {
     session: &'a Session,
     lapse: Option<Lapse>,
 }
@@ -22,7 +22,7 @@ pub struct Loss<'a> {
 impl<'a> Loss<'a> {
     /// Records the state at once, because a late renewal would hide it. `margin` is the time before the end of the
     /// lease at which the key counts as lost.
-    pub fn note(session: &'a Session, margin: Duration) -> Loss<'a> {
+    pub(crate) fn note(session: &'a Session, margin: Duration) -> Loss<'a> {
         Loss {
             session,
             lapse: session.lapse(margin),
@@ -30,7 +30,7 @@ impl<'a> Loss<'a> {
     }
 
     /// Returns a failure with the cause in a line after `message`.
-    pub async fn explain(self, message: impl Display) -> Failure {
+    pub(crate) async fn explain(self, message: impl Display) -> Failure {
         let cause = match &self.lapse {
             Some(Lapse::Gone) => LEASE_GONE.to_owned(),
             Some(Lapse::Failed(error)) => describe(error),

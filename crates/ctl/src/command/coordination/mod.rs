@@ -1,8 +1,8 @@
 //! Commands for leases, locks and elections.
 
-pub mod elect;
-pub mod lease;
-pub mod lock;
+pub(crate) mod elect;
+pub(crate) mod lease;
+pub(crate) mod lock;
 mod lock_loss;
 pub(crate) mod locks;
 pub(crate) mod register;

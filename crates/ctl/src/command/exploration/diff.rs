@@ -14,7 +14,7 @@ use rpc_client::pb::quorate::console::v1::{DiffRequest, DiffResponse};
 use std::ffi::OsString;
 
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "diff",
     args: &[
         ("FROM", "First revision"),
@@ -31,7 +31,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<OsString>,
     /// Omit values
     #[arg(long)]
@@ -41,7 +41,7 @@ pub struct Flags {
     limit: i64,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let request = flags.request()?;
     let client = console::client(context).await?;
     let mut whole = DiffResponse::default();

@@ -21,7 +21,7 @@ use rpc_client::{Client, kv};
 use std::ffi::OsString;
 
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "history",
     args: &[("KEY", "Key whose changes to show, newest first")],
     examples: &[
@@ -41,7 +41,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<OsString>,
     /// Show changes to all keys that start with KEY
     #[arg(long)]
@@ -69,7 +69,7 @@ pub struct Flags {
     limit: i64,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let key = single(&flags.args, "history command needs one argument as key")?;
     if flags.watchers {
         return watchers(context, key, flags.prefix).await;

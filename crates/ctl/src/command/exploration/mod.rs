@@ -1,7 +1,7 @@
 //! Commands that explore keys and their history through the console service.
 
-pub mod diff;
+pub(crate) mod diff;
 pub(crate) mod du;
-pub mod history;
-pub mod search;
-pub mod tree;
+pub(crate) mod history;
+pub(crate) mod search;
+pub(crate) mod tree;

@@ -16,7 +16,7 @@ use rpc_client::pb::quorate::console::v1::{SearchRequest, SearchResponse};
 use std::ffi::OsString;
 
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "search",
     args: &[
         ("TEXT", "Text to find in keys and values"),
@@ -39,7 +39,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<OsString>,
     /// Treat TEXT as a regular expression
     #[arg(long)]
@@ -61,7 +61,7 @@ pub struct Flags {
     limit: i64,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let request = flags.request()?;
     let client = console::client(context).await?;
     let mut whole = SearchResponse::default();

@@ -13,7 +13,7 @@ use rpc_client::pb::quorate::console::v1::{TreeRequest, TreeResponse};
 use std::ffi::OsString;
 
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "tree",
     args: &[("[PREFIX]", "Prefix to list, including its trailing slash")],
     examples: &[
@@ -26,7 +26,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<OsString>,
     /// Separator between the levels of a key
     #[arg(long, default_value = "/", value_name = "TEXT")]
@@ -36,7 +36,7 @@ pub struct Flags {
     limit: i64,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let prefix = optional_prefix(&flags.args, "tree")?;
     let request = TreeRequest {
         prefix,

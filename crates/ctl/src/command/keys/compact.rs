@@ -9,7 +9,7 @@ use clap::Args;
 use rpc_client::pb::etcdserverpb::CompactionRequest;
 use serde_json::json;
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "compaction",
     args: &[(
         "REVISION",
@@ -22,14 +22,14 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<String>,
     /// Wait until the old revisions are physically removed
     #[arg(long)]
     physical: bool,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let revision = single(&flags.args, "compaction command needs 1 argument")?;
     let revision: i64 = revision.parse().map_err(|error: std::num::ParseIntError| {
         Failure::error(number_error("ParseInt", revision, error.kind()))

@@ -14,7 +14,7 @@ use rpc_client::pb::etcdserverpb::{DeleteRangeRequest, RangeRequest};
 use rpc_client::{Client, kv};
 use std::ffi::{OsStr, OsString};
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "del",
     args: &[
         ("KEY", "Key to delete, or first key of a range"),
@@ -30,7 +30,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<OsString>,
     /// Delete all keys that start with KEY
     #[arg(long)]
@@ -55,7 +55,7 @@ pub struct Flags {
 /// The most deleted keys that are read to see whether they had leases.
 const EXAMINED_MAX: i64 = 100;
 
-pub async fn run(context: &Context, mut flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, mut flags: Flags) -> Result {
     let batch = flags.batch.take();
     let request = flags.request()?;
     let prefix = delete_batches::common_prefix(&request);
@@ -124,7 +124,7 @@ fn undo_advice(leases: Option<&[i64]>, undo: &str) -> String {
 
 impl Flags {
     /// Returns the request for the flags.
-    pub fn request(&self) -> Result<DeleteRangeRequest> {
+    pub(crate) fn request(&self) -> Result<DeleteRangeRequest> {
         if self.batch.is_some() {
             return Err(Failure::arguments("`--batch` cannot be used in a transaction"));
         }

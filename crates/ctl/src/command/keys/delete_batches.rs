@@ -15,7 +15,7 @@ use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of a deletion in batches must find.
-    pub enum BatchBug {
+    pub(crate) enum BatchBug {
         /// A batch ends before its last key.
         LastKeyKept,
         /// The first batch takes the whole range.

@@ -13,7 +13,7 @@ use rpc_client::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
 use rpc_client::pb::etcdserverpb::{RangeRequest, RangeResponse};
 use std::ffi::OsString;
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "get",
     args: &[
         ("KEY", "Key to read, or first key of a range"),
@@ -33,7 +33,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<OsString>,
     /// Consistency: l (linearizable) or s (serializable: faster, but may be stale)
     #[arg(long, default_value = "l", add = words(&["l", "s"]))]
@@ -82,7 +82,7 @@ pub struct Flags {
     stream: bool,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let request = flags.request()?;
     let client = context.client().await?;
     let response = match flags.stream {
@@ -129,7 +129,7 @@ async fn streamed(client: &rpc_client::Client, request: RangeRequest) -> Result<
 
 impl Flags {
     /// Returns the request for the flags.
-    pub fn request(&self) -> Result<RangeRequest> {
+    pub(crate) fn request(&self) -> Result<RangeRequest> {
         let Some(key) = self.args.first() else {
             return Err(Failure::arguments(
                 "get command needs one argument as key and an optional argument as range_end",

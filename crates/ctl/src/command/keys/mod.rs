@@ -1,10 +1,10 @@
 //! Commands that read, write and watch keys.
 
-pub mod compact;
-pub mod delete;
+pub(crate) mod compact;
+pub(crate) mod delete;
 pub(super) mod delete_batches;
-pub mod get;
-pub mod put;
+pub(crate) mod get;
+pub(crate) mod put;
 pub mod txn;
-pub mod watch;
-pub mod watch_args;
+pub(crate) mod watch;
+pub(crate) mod watch_args;

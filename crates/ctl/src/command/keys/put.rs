@@ -13,7 +13,7 @@ use rpc_client::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, PutReq
 use std::ffi::OsString;
 use std::io::Read;
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "put",
     args: &[
         ("KEY", "Key to write"),
@@ -34,7 +34,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<OsString>,
     /// ID of a lease to attach the key to, in hexadecimal
     #[arg(long, default_value = "0")]
@@ -53,7 +53,7 @@ pub struct Flags {
     ignore_lease: bool,
 }
 
-pub async fn run(context: &Context, mut flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, mut flags: Flags) -> Result {
     let ttl = flags.ttl.take();
     let mut request = flags.request()?;
     if ttl.is_some() && (request.lease != 0 || request.ignore_lease) {
@@ -86,7 +86,7 @@ pub async fn run(context: &Context, mut flags: Flags) -> Result {
 
 impl Flags {
     /// Returns the request for the flags. May read standard input.
-    pub fn request(&self) -> Result<PutRequest> {
+    pub(crate) fn request(&self) -> Result<PutRequest> {
         const USAGE: &str = "put command needs 1 argument and input from stdin or 2 arguments";
         if self.ttl.is_some() {
             return Err(Failure::arguments("`--ttl` cannot be used in a transaction"));

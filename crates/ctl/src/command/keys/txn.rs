@@ -14,7 +14,7 @@ use std::ffi::OsString;
 use std::io::BufRead;
 use std::os::unix::ffi::OsStringExt;
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "txn",
     args: &[],
     examples: &[
@@ -27,7 +27,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     #[arg(hide = true)]
     args: Vec<OsString>,
     /// Prompt for each part of the transaction
@@ -35,7 +35,7 @@ pub struct Flags {
     interactive: bool,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> crate::exit::Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> crate::exit::Result {
     crate::command::args::none(&flags.args, "txn command does not accept argument")?;
     let client = context.client_without_timeout().await?;
     let prompt = |text: &str| match flags.interactive {
@@ -219,7 +219,7 @@ pub fn parse_op(line: &str) -> Result<RequestOp> {
 }
 
 /// Splits a line into words: `"quoted with escapes"`, `'verbatim'`, or up to the next blank.
-pub fn words(line: &str) -> Result<Vec<Vec<u8>>> {
+pub(crate) fn words(line: &str) -> Result<Vec<Vec<u8>>> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
     while let Some(first) = rest.chars().next() {

@@ -27,7 +27,7 @@ use tokio::task::JoinSet;
 const TLS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "watch",
     args: &[
         (
@@ -57,7 +57,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<OsString>,
     #[arg(last = true)]
     command: Vec<OsString>,
@@ -81,7 +81,7 @@ pub struct Flags {
     stdin: bool,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
     let env = (variable("ETCDCTL_WATCH_KEY"), variable("ETCDCTL_WATCH_RANGE_END"));
     if let (None, Some(range_end)) = &env {

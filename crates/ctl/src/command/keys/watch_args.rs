@@ -5,30 +5,30 @@ use std::ffi::OsString;
 
 /// Arguments by their source.
 #[derive(Clone, Default, Debug)]
-pub struct Sources {
+pub(crate) struct Sources {
     /// Before the separator.
-    pub args: Vec<OsString>,
+    pub(crate) args: Vec<OsString>,
     /// After the separator; `None` without one.
-    pub command: Option<Vec<OsString>>,
+    pub(crate) command: Option<Vec<OsString>>,
     /// `ETCDCTL_WATCH_KEY`
-    pub env_key: Option<OsString>,
+    pub(crate) env_key: Option<OsString>,
     /// `ETCDCTL_WATCH_RANGE_END`
-    pub env_range_end: Option<OsString>,
+    pub(crate) env_range_end: Option<OsString>,
 }
 
 /// Key, range and command after all sources are combined.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct WatchArgs {
+pub(crate) struct WatchArgs {
     /// The key, or with `--prefix` the prefix.
-    pub key: OsString,
+    pub(crate) key: OsString,
     /// End of the range.
-    pub range_end: Option<OsString>,
+    pub(crate) range_end: Option<OsString>,
     /// Program and arguments to run for each event; empty for none.
-    pub command: Vec<OsString>,
+    pub(crate) command: Vec<OsString>,
 }
 
 /// Combines the sources. Key and range come either from the arguments or from the environment, not from both.
-pub fn resolve(sources: Sources) -> Result<WatchArgs> {
+pub(crate) fn resolve(sources: Sources) -> Result<WatchArgs> {
     let bad = |what: &str| Failure::arguments(format!("bad number of arguments{what}"));
     if sources.command.as_ref().is_some_and(Vec::is_empty) {
         return Err(bad(" (found separator --, but no commands)"));

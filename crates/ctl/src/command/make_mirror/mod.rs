@@ -26,7 +26,7 @@ use std::cell::Cell;
 use std::collections::HashSet;
 use std::time::Duration;
 /// Documentation of the command.
-pub const PAGES: &[Page] = &[Page {
+pub(crate) const PAGES: &[Page] = &[Page {
     path: "make-mirror",
     args: &[("DESTINATION", "Address of a member of the destination cluster")],
     examples: &[(
@@ -36,7 +36,7 @@ pub const PAGES: &[Page] = &[Page {
 }];
 
 #[derive(Args, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     args: Vec<String>,
     /// Copy only keys with this prefix, instead of all keys
     #[arg(long)]
@@ -91,7 +91,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Interval of printing the number of copied keys.
 const REPORT: Duration = Duration::from_secs(30);
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let destination = single(&flags.args, "make-mirror takes one destination argument")?;
     not_empty(destination, "the destination")?;
     let policy = flags.policy()?;

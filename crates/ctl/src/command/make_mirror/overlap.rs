@@ -13,9 +13,9 @@ const MARK_TTL: i64 = 60;
 
 /// The keys with a prefix in a cluster.
 #[derive(Clone, Copy)]
-pub struct Side<'a> {
-    pub client: &'a Client,
-    pub prefix: &'a Bytes,
+pub(crate) struct Side<'a> {
+    pub(crate) client: &'a Client,
+    pub(crate) prefix: &'a Bytes,
 }
 
 impl Side<'_> {
@@ -33,7 +33,7 @@ impl Side<'_> {
 }
 
 /// Returns whether both sides are in one cluster, and one contains the other.
-pub async fn overlaps(source: Side<'_>, destination: Side<'_>) -> Result<bool> {
+pub(crate) async fn overlaps(source: Side<'_>, destination: Side<'_>) -> Result<bool> {
     let is_nested =
         source.prefix.starts_with(destination.prefix) || destination.prefix.starts_with(source.prefix);
     if !is_nested || source.cluster_id().await? != destination.cluster_id().await? {

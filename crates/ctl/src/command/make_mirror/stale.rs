@@ -18,7 +18,7 @@ const NAMED_MAX: u64 = 20;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of a mirror's start must find.
-    pub enum MirrorBug {
+    pub(crate) enum MirrorBug {
         /// The mirror runs although it keeps deleted keys.
         KeepsStaleKeys,
         /// The wrong source empties the destination.

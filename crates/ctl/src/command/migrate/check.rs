@@ -13,7 +13,7 @@ const SUPPORTED: RangeInclusive<(u32, u32)> = (3, 5)..=(3, 8);
 const OURS: (u32, u32) = (3, 7);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     Ready,
     /// The migration is possible, but needs care.
     Risky,
@@ -28,7 +28,7 @@ const NEXT: [&str; 3] = [
 ];
 
 impl Outcome {
-    pub fn word(self) -> &'static str {
+    pub(crate) fn word(self) -> &'static str {
         match self {
             Outcome::Ready => "ok",
             Outcome::Risky => "warning",
@@ -38,7 +38,7 @@ impl Outcome {
 }
 
 /// Prints the result of each check.
-pub fn report(context: &Context, cluster: &ClusterState) -> Result {
+pub(crate) fn report(context: &Context, cluster: &ClusterState) -> Result {
     let findings = check(cluster);
     let lines = findings.iter().map(|(outcome, text)| (outcome.word(), &text[..]));
     let lines = lines.chain(NEXT.map(|text| ("next", text)));
@@ -122,7 +122,7 @@ fn check(cluster: &ClusterState) -> Vec<(Outcome, String)> {
 }
 
 /// Compares the hashes of members that have compacted to the same revision.
-pub fn compare(cluster: &ClusterState) -> (Outcome, String) {
+pub(crate) fn compare(cluster: &ClusterState) -> (Outcome, String) {
     let hashes = &cluster.hashes;
     let advice = match &cluster.hash_error {
         Some(error) if error.is(model::Rejection::PermissionDenied) => {

@@ -14,7 +14,7 @@ use rpc_client::pb::etcdserverpb::{
 use rpc_client::pb::quorate::sites::v1::StateRequest;
 
 /// Documentation of the commands.
-pub const PAGES: &[Page] = &[
+pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "migrate check",
         args: &[],
@@ -34,14 +34,14 @@ pub const PAGES: &[Page] = &[
 ];
 
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Check whether the members of an etcd cluster can be replaced one by one
     Check {},
     /// Show which members run etcd and which Quorate, and what to do next
     Status {},
 }
 
-pub async fn run(context: &Context, command: Command) -> Result {
+pub(crate) async fn run(context: &Context, command: Command) -> Result {
     let cluster = observe(context).await?;
     match command {
         Command::Check {} => check::report(context, &cluster),

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 const BEHIND_MAX: u64 = 1000;
 
 /// Returns the members and the next step.
-pub fn summary(cluster: &ClusterState) -> Summary {
+pub(crate) fn summary(cluster: &ClusterState) -> Summary {
     let members: Vec<MemberStatus> = members(cluster);
     let rows: Vec<Vec<String>> = members.iter().map(MemberStatus::row).collect();
     let table = table(&["member", "program", "role", "entries behind"], &rows);

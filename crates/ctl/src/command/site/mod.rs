@@ -15,7 +15,7 @@ use rpc_client::pb::etcdserverpb::{Member, StatusResponse};
 use rpc_client::pb::quorate::sites::v1::{StateRequest, StateResponse};
 
 /// Documentation of the commands.
-pub const PAGES: &[Page] = &[
+pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "site switch",
         args: &[(
@@ -38,7 +38,7 @@ pub const PAGES: &[Page] = &[
 ];
 
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Make these members the voters, and turn the current voters into replicas
     Switch {
         args: Vec<String>,
@@ -57,7 +57,7 @@ pub enum Command {
     },
 }
 
-pub async fn run(context: &Context, command: Command) -> Result {
+pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match command {
         Command::Switch { args, dry_run } => switch::run(context, &args, dry_run).await,
         Command::Promote { dry_run, force } => promote::run(context, dry_run, force).await,

@@ -32,7 +32,7 @@ struct Standby<'a> {
     state: StateResponse,
 }
 
-pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
+pub(crate) async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
     let mut site = survey(context).await?;
     if let Some(leader) = site.iter().find(|it| it.state.leader == it.id) {
         continue_promotion(context, leader, &site, dry_run).await?;

@@ -18,7 +18,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 const PATIENCE: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(100);
 
-pub async fn run(context: &Context, args: &[String], dry_run: bool) -> Result {
+pub(crate) async fn run(context: &Context, args: &[String], dry_run: bool) -> Result {
     if args.is_empty() {
         return Err(Failure::arguments("name the members that shall be the voters"));
     }

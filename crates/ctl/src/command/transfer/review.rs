@@ -30,7 +30,7 @@ const UNCHANGED: &str = "Nothing was changed.";
 pub(super) struct ReviewFlags {
     /// Only show what would change
     #[arg(long)]
-    pub dry_run: bool,
+    pub(crate) dry_run: bool,
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
@@ -79,12 +79,12 @@ pub(super) fn parse_message(text: &str) -> std::result::Result<String, String> {
 
 /// One rollback or import.
 pub(super) struct Review<'a> {
-    pub flags: &'a ReviewFlags,
-    pub scope: Scope,
+    pub(crate) flags: &'a ReviewFlags,
+    pub(crate) scope: Scope,
     /// The prefix that the user has named, which may be empty.
-    pub prefix: Bytes,
+    pub(crate) prefix: Bytes,
     /// An import often runs in a pipeline, where nobody can answer, and whose log must not get the values.
-    pub is_import: bool,
+    pub(crate) is_import: bool,
 }
 
 #[derive(Default)]

@@ -20,10 +20,10 @@ pub(super) const OTHER_SOURCES: &str = "Older values may still be in one of thes
 
 /// What a command needs on its own thread.
 pub(super) struct Session {
-    pub cluster: BlockingClient,
+    pub(crate) cluster: BlockingClient,
     /// See [`crate::shell::program`].
-    pub program: String,
-    pub printer: Printer,
+    pub(crate) program: String,
+    pub(crate) printer: Printer,
 }
 
 impl Session {

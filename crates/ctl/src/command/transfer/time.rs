@@ -49,7 +49,7 @@ pub(super) fn parse_past(text: &str) -> Result<i64, String> {
 pub(super) struct Change {
     revision: i64,
     /// `None` for a revision that is older than the member's record.
-    pub time: Option<RevisionTime>,
+    pub(crate) time: Option<RevisionTime>,
 }
 
 impl Change {

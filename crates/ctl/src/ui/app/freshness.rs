@@ -7,11 +7,11 @@ use crate::print::console::printable;
 /// When data was loaded, and whether it could be refreshed.
 #[derive(Clone, Default)]
 pub(super) struct Age {
-    pub loaded_ms: i64,
+    pub(crate) loaded_ms: i64,
     /// The error of the last attempt, if it failed.
-    pub failure: Option<String>,
+    pub(crate) failure: Option<String>,
     /// Whether the member had no leader, so that its data may have been outdated.
-    pub is_unconfirmed: bool,
+    pub(crate) is_unconfirmed: bool,
 }
 
 /// Time after which the overview counts as old, although its requests have not failed yet.

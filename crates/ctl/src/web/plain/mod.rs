@@ -36,14 +36,14 @@ const RESOURCE_EXHAUSTED: i32 = 8;
 type Result<T> = std::result::Result<T, CallError>;
 
 /// State of the queries.
-pub struct Plain {
+pub(crate) struct Plain {
     client: Client,
     observer: Observer,
 }
 
 impl Plain {
     /// Creates the queries. `options` are for connections to single members.
-    pub fn new(client: Client, options: Options) -> Plain {
+    pub(crate) fn new(client: Client, options: Options) -> Plain {
         Plain {
             client,
             observer: Observer::new(options),
@@ -51,7 +51,7 @@ impl Plain {
     }
 
     /// Executes the method at `path`, which follows `/v3/console/`.
-    pub async fn call(&self, codec: &Codec, path: &str, body: &[u8]) -> Result<Reply> {
+    pub(crate) async fn call(&self, codec: &Codec, path: &str, body: &[u8]) -> Result<Reply> {
         let host = Box::new(LocalHost(Instant::now()));
         match path {
             "overview" => {

@@ -18,7 +18,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const COUNTS_AGE: Duration = Duration::from_secs(30);
 
 /// Connections and results that are kept between two overviews.
-pub struct Observer {
+pub(crate) struct Observer {
     options: Options,
     /// By client URLs. A new connection would need a new login.
     clients: Mutex<HashMap<Vec<String>, Client>>,
@@ -26,7 +26,7 @@ pub struct Observer {
 }
 
 impl Observer {
-    pub fn new(options: Options) -> Observer {
+    pub(crate) fn new(options: Options) -> Observer {
         Observer {
             options,
             clients: Mutex::default(),
@@ -34,7 +34,7 @@ impl Observer {
         }
     }
 
-    pub async fn overview(&self, client: &Client) -> Result<OverviewResponse> {
+    pub(crate) async fn overview(&self, client: &Client) -> Result<OverviewResponse> {
         let own = client.status(StatusRequest {}).await?;
         let members = client
             .member_list(MemberListRequest { linearizable: false })

@@ -27,7 +27,7 @@ const FIRST_WINDOW: i64 = 200;
 const WINDOW_BYTES_MAX: usize = 4 << 20;
 
 /// The cluster, as one query sees it.
-pub struct Remote {
+pub(crate) struct Remote {
     client: Client,
     runtime: Handle,
     /// A key of the query, which its caller must be allowed to read.
@@ -48,7 +48,7 @@ struct Window {
 }
 
 impl Remote {
-    pub fn new(client: Client, range: &KeyRange, serializable: bool) -> Remote {
+    pub(crate) fn new(client: Client, range: &KeyRange, serializable: bool) -> Remote {
         Remote {
             client,
             runtime: Handle::current(),
@@ -232,7 +232,7 @@ impl Source for Remote {
 }
 
 /// The leases of the cluster.
-pub struct RemoteLeases(pub Client, pub Handle);
+pub(crate) struct RemoteLeases(pub Client, pub Handle);
 
 impl Leases for RemoteLeases {
     fn list(&self, reserve: &mut dyn FnMut(usize) -> Result<()>) -> Result<Vec<LeaseId>> {

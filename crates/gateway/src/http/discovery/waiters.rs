@@ -31,7 +31,7 @@ pub(super) struct Waiter {
 }
 
 impl Waiters {
-    pub fn new() -> Waiters {
+    pub(crate) fn new() -> Waiters {
         Waiters {
             permits: Arc::new(Semaphore::new(WAITERS_MAX)),
             changes: OnceLock::new(),
@@ -51,7 +51,7 @@ impl Waiters {
 
 impl Waiter {
     /// Waits until the registrations of a token may have changed.
-    pub async fn changed(&mut self, token: &str) {
+    pub(crate) async fn changed(&mut self, token: &str) {
         loop {
             match self.changes.recv().await {
                 Ok(changed) if changed != ALL && changed != token.as_bytes() => {}

@@ -33,7 +33,7 @@ pub(super) struct Call {
 
 impl Call {
     /// Identifies the caller of a request. Returns the call and the message.
-    pub async fn open<T>(shared: &Arc<Shared>, request: Request<T>) -> Result<(Call, T), Status> {
+    pub(crate) async fn open<T>(shared: &Arc<Shared>, request: Request<T>) -> Result<(Call, T), Status> {
         let user = shared.caller(&request).await?.username;
         let memory = request.extensions().get::<Arc<ConnectionMemory>>().cloned();
         let memory =
@@ -58,7 +58,7 @@ impl Call {
     }
 
     /// Returns the host for the query of this call.
-    pub fn host(&self) -> Result<Box<dyn Host>, Status> {
+    pub(crate) fn host(&self) -> Result<Box<dyn Host>, Status> {
         Ok(Box::new(MemberHost {
             shared: Arc::clone(&self.shared),
             charge: self.memory.charge(0)?,
@@ -66,7 +66,7 @@ impl Call {
     }
 
     /// Returns the leases of this member.
-    pub fn leases(&self) -> Box<dyn Leases> {
+    pub(crate) fn leases(&self) -> Box<dyn Leases> {
         Box::new(MemberLeases(self.shared.node.clone()))
     }
 
@@ -85,7 +85,7 @@ impl Call {
     }
 
     /// Compiles the pattern of a search. That can take seconds, so the caller must be allowed to read some of its keys.
-    pub async fn matcher(&self, request: &SearchRequest) -> Result<Matcher, Status> {
+    pub(crate) async fn matcher(&self, request: &SearchRequest) -> Result<Matcher, Status> {
         let keys = KeyRange::prefix(request.prefix.clone());
         if self
             .shared
@@ -114,7 +114,7 @@ impl Call {
     }
 
     /// Runs a query that has one response.
-    pub async fn unary<R: Message + 'static>(
+    pub(crate) async fn unary<R: Message + 'static>(
         &self,
         query: Result<Query<R>, QueryError>,
     ) -> Result<Response<R>, Status> {
@@ -128,7 +128,7 @@ impl Call {
     }
 
     /// Runs a query as fast as its client takes the responses.
-    pub async fn stream<R: Message + 'static>(
+    pub(crate) async fn stream<R: Message + 'static>(
         self,
         query: Result<Query<R>, QueryError>,
     ) -> Result<Response<Responses<R>>, Status> {

@@ -28,7 +28,7 @@ pub(super) struct Spill<'a> {
 }
 
 impl<'a> Spill<'a> {
-    pub fn new(shared: &'a Shared, compacted_bytes: u64, blobs: Blobs) -> Spill<'a> {
+    pub(crate) fn new(shared: &'a Shared, compacted_bytes: u64, blobs: Blobs) -> Spill<'a> {
         Spill {
             shared,
             compacted_bytes,
@@ -38,7 +38,7 @@ impl<'a> Spill<'a> {
     }
 
     /// Sends the contents of the file, if there is one, and the checksum.
-    pub fn end(mut self) -> io::Result<()> {
+    pub(crate) fn end(mut self) -> io::Result<()> {
         if let Some(file) = self.file {
             let mut file = file.into_inner()?;
             file.rewind()?;

@@ -15,7 +15,7 @@ pub(super) struct Durations {
 }
 
 impl Durations {
-    pub fn register(registry: &Registry) -> prometheus::Result<Durations> {
+    pub(crate) fn register(registry: &Registry) -> prometheus::Result<Durations> {
         let options = HistogramOpts::new(
             "etcd_server_request_duration_seconds",
             "Response latency distribution in seconds for each type.",
@@ -33,7 +33,7 @@ impl Durations {
         })
     }
 
-    pub fn observe(&self, method: Rpc, seconds: f64, succeeded: bool) {
+    pub(crate) fn observe(&self, method: Rpc, seconds: f64, succeeded: bool) {
         let Some(kind) = kind(method) else {
             return;
         };
@@ -141,17 +141,17 @@ fn kind(method: Rpc) -> Option<&'static str> {
 /// the network.
 pub(crate) struct WatchSend {
     /// Responses with events.
-    pub events: Histogram,
+    pub(crate) events: Histogram,
     /// The same duration, divided by the number of events.
-    pub per_event: Histogram,
+    pub(crate) per_event: Histogram,
     /// Responses that report that a watcher was created or canceled.
-    pub control: Histogram,
+    pub(crate) control: Histogram,
     /// Progress notifications.
-    pub progress: Histogram,
+    pub(crate) progress: Histogram,
 }
 
 impl WatchSend {
-    pub fn register(registry: &Registry) -> prometheus::Result<WatchSend> {
+    pub(crate) fn register(registry: &Registry) -> prometheus::Result<WatchSend> {
         let histogram = |name: &str, help: &str| -> prometheus::Result<Histogram> {
             let name = format!("etcd_debugging_server_watch_send_loop_{name}_seconds");
             let options = HistogramOpts::new(name, help).buckets(exponential_buckets(0.001, 2.0, 14)?);

@@ -42,7 +42,7 @@ struct MethodCounters {
 }
 
 impl Counters {
-    pub fn new() -> Counters {
+    pub(crate) fn new() -> Counters {
         Counters {
             methods: Rpc::ALL.iter().map(|_| MethodCounters::default()).collect(),
             received_bytes: AtomicU64::new(0),
@@ -50,22 +50,22 @@ impl Counters {
         }
     }
 
-    pub fn started(&self, method: Rpc) {
+    pub(crate) fn started(&self, method: Rpc) {
         self.methods[method as usize].started.fetch_add(1, Relaxed);
     }
 
-    pub fn handled(&self, method: Rpc, code: Code) {
+    pub(crate) fn handled(&self, method: Rpc, code: Code) {
         self.methods[method as usize].handled[code as usize].fetch_add(1, Relaxed);
     }
 
-    pub fn received(&self, method: Rpc, messages: u64, bytes: u64) {
+    pub(crate) fn received(&self, method: Rpc, messages: u64, bytes: u64) {
         self.methods[method as usize]
             .received
             .fetch_add(messages, Relaxed);
         self.received_bytes.fetch_add(bytes, Relaxed);
     }
 
-    pub fn sent(&self, method: Rpc, messages: u64, bytes: u64) {
+    pub(crate) fn sent(&self, method: Rpc, messages: u64, bytes: u64) {
         self.methods[method as usize].sent.fetch_add(messages, Relaxed);
         self.sent_bytes.fetch_add(bytes, Relaxed);
     }
@@ -78,16 +78,16 @@ pub(crate) struct Metrics {
     durations: Durations,
     histograms: Option<Vec<Histogram>>,
     /// Send latency of watch responses.
-    pub watch_send: WatchSend,
+    pub(crate) watch_send: WatchSend,
     stream_failures: IntCounterVec,
     /// Successful `/health` requests.
-    pub health_success: IntCounter,
+    pub(crate) health_success: IntCounter,
     /// Failed `/health` requests.
-    pub health_failures: IntCounter,
+    pub(crate) health_failures: IntCounter,
     /// Latest result of each check of `/livez` and `/readyz`.
-    pub check: IntGaugeVec,
+    pub(crate) check: IntGaugeVec,
     /// Total results of each check.
-    pub checks: IntCounterVec,
+    pub(crate) checks: IntCounterVec,
     scrapes: IntCounterVec,
     scraping: IntGauge,
 }
@@ -97,7 +97,7 @@ pub(crate) struct ScrapeGuard<'a>(&'a Metrics);
 
 impl ScrapeGuard<'_> {
     /// Records the HTTP status of the scrape.
-    pub fn done(self, code: &str) {
+    pub(crate) fn done(self, code: &str) {
         self.0.scrapes.with_label_values(&[code]).inc();
     }
 }
@@ -111,13 +111,13 @@ impl Drop for ScrapeGuard<'_> {
 /// Call counters of one client version.
 #[derive(Clone)]
 pub(crate) struct VersionCounters {
-    pub unary: IntCounter,
-    pub stream: IntCounter,
+    pub(crate) unary: IntCounter,
+    pub(crate) stream: IntCounter,
 }
 
 impl Metrics {
     /// Registers all metrics. `threads` contains the counters to sum.
-    pub fn register(
+    pub(crate) fn register(
         registry: &Registry,
         threads: Vec<Arc<Counters>>,
         call_histograms: bool,
@@ -189,7 +189,7 @@ impl Metrics {
     }
 
     /// Returns the counters of a client version. Connections cache them, so calls do not pay for the lookup.
-    pub fn version(&self, version: Option<&[u8]>) -> VersionCounters {
+    pub(crate) fn version(&self, version: Option<&[u8]>) -> VersionCounters {
         let mut version = version.unwrap_or(b"unknown");
         let mut versions = self.versions.lock();
         let is_full = versions.len() >= VERSIONS_MAX && !versions.contains_key(version);
@@ -209,13 +209,13 @@ impl Metrics {
     }
 
     /// Counts a scrape as in flight until the guard is dropped.
-    pub fn scrape(&self) -> ScrapeGuard<'_> {
+    pub(crate) fn scrape(&self) -> ScrapeGuard<'_> {
         self.scraping.inc();
         ScrapeGuard(self)
     }
 
     /// Records the duration of a call, and whether it succeeded.
-    pub fn observe(&self, method: Rpc, took: Duration, succeeded: bool) {
+    pub(crate) fn observe(&self, method: Rpc, took: Duration, succeeded: bool) {
         let took = took.as_secs_f64();
         self.durations.observe(method, took, succeeded);
         if let Some(histograms) = &self.histograms {
@@ -224,12 +224,12 @@ impl Metrics {
     }
 
     /// Returns the counters of the methods that are requests to the state machine.
-    pub fn calls(&self) -> CallCounters {
+    pub(crate) fn calls(&self) -> CallCounters {
         CallCounters::of(&self.durations)
     }
 
     /// Counts a stream that failed while receiving.
-    pub fn stream_receive_failed(&self, api: &str) {
+    pub(crate) fn stream_receive_failed(&self, api: &str) {
         self.stream_failures.with_label_values(&["receive", api]).inc();
     }
 }

@@ -56,7 +56,7 @@ const ALL_CODES: [Code; CODES] = [
 ];
 
 impl SummedCounter {
-    pub fn new(threads: Vec<Arc<Counters>>) -> prometheus::Result<SummedCounter> {
+    pub(crate) fn new(threads: Vec<Arc<Counters>>) -> prometheus::Result<SummedCounter> {
         let vec = |name, help, labels: &[&str]| IntCounterVec::new(Opts::new(name, help), labels);
         let labels = ["grpc_method", "grpc_service", "grpc_type"];
         Ok(SummedCounter {

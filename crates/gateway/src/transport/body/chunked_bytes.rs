@@ -14,14 +14,14 @@ pub(crate) struct ChunkedBytes {
 
 impl ChunkedBytes {
     /// Starts a new buffer and returns its first chunk. The previous buffer must have been sent.
-    pub fn start(&mut self, mut data: Bytes) -> Bytes {
+    pub(crate) fn start(&mut self, mut data: Bytes) -> Bytes {
         let chunk = data.split_to(data.len().min(CHUNK_BYTES));
         self.rest = data;
         chunk
     }
 
     /// Returns the next chunk of the current buffer.
-    pub fn next(&mut self) -> Option<Bytes> {
+    pub(crate) fn next(&mut self) -> Option<Bytes> {
         if self.rest.is_empty() {
             return None;
         }
@@ -30,7 +30,7 @@ impl ChunkedBytes {
     }
 
     /// Returns whether all chunks have been returned.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
 }

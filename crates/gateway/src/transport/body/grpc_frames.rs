@@ -19,9 +19,9 @@ pub(crate) struct GrpcFrameParser {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct FrameStats {
     /// Number of messages.
-    pub messages: u64,
+    pub(crate) messages: u64,
     /// Total length of the messages, without headers.
-    pub bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 /// A message header announced more bytes than the limit. The text is grpc-go's.
@@ -43,7 +43,7 @@ impl fmt::Display for TooLarge {
 
 impl GrpcFrameParser {
     /// Returns how many bytes of an incomplete message have been parsed; zero between messages.
-    pub fn partial_len(&self) -> usize {
+    pub(crate) fn partial_len(&self) -> usize {
         match self.message_left {
             0 => self.header_len,
             left => HEADER + self.message_len - left,
@@ -51,12 +51,12 @@ impl GrpcFrameParser {
     }
 
     /// Returns how many bytes of the current message are still to come.
-    pub fn missing_len(&self) -> usize {
+    pub(crate) fn missing_len(&self) -> usize {
         self.message_left
     }
 
     /// Parses the next bytes of the body.
-    pub fn feed(&mut self, mut chunk: &[u8], bytes_max: usize) -> Result<FrameStats, TooLarge> {
+    pub(crate) fn feed(&mut self, mut chunk: &[u8], bytes_max: usize) -> Result<FrameStats, TooLarge> {
         let mut stats = FrameStats::default();
         loop {
             let skipped = self.message_left.min(chunk.len());

@@ -104,7 +104,7 @@ pub(crate) struct Decompressor {
 
 impl Decompressor {
     /// Returns a decompressor if the headers announce gzip. Removes that header, because handlers get plain messages.
-    pub fn take(headers: &mut HeaderMap) -> Option<Box<Decompressor>> {
+    pub(crate) fn take(headers: &mut HeaderMap) -> Option<Box<Decompressor>> {
         const ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
         headers.get(ENCODING).filter(|name| *name == "gzip")?;
         headers.remove(ENCODING);
@@ -117,24 +117,24 @@ impl Decompressor {
     }
 
     /// Rejects messages of more than `bytes_max` bytes with `status`.
-    pub fn restrict(&mut self, bytes_max: usize, status: Status) {
+    pub(crate) fn restrict(&mut self, bytes_max: usize, status: Status) {
         self.restriction = Some((bytes_max, status));
     }
 
     /// Appends the next bytes of the body.
-    pub fn push(&mut self, data: &[u8]) {
+    pub(crate) fn push(&mut self, data: &[u8]) {
         self.input.extend_from_slice(data);
     }
 
     /// Returns the memory for input that belongs to no returned message.
-    pub fn buffered(&self) -> usize {
+    pub(crate) fn buffered(&self) -> usize {
         let partial = self.partial.as_ref();
         self.input.len() + partial.map_or(0, |partial| partial.compressed_len + DECODER_BYTES)
     }
 
     /// Returns the next complete message with its header, or `None` if it needs more input. Calls `charge` with its length
     /// whenever it has grown.
-    pub fn poll_next(
+    pub(crate) fn poll_next(
         &mut self,
         cx: &mut Context<'_>,
         bytes_max: usize,

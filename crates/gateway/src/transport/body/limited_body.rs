@@ -52,7 +52,7 @@ pub(crate) struct LimitedBody<B> {
 
 impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
     /// Wraps the body of a call whose messages can have `bytes_max` bytes each. Takes their encoding from `headers`.
-    pub fn new(
+    pub(crate) fn new(
         source: B,
         headers: &mut HeaderMap,
         kind: Kind,
@@ -84,22 +84,22 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
     }
 
     /// Returns the decompressor, if the messages can be compressed.
-    pub fn decompressor(&mut self) -> Option<&mut Decompressor> {
+    pub(crate) fn decompressor(&mut self) -> Option<&mut Decompressor> {
         self.decompressor.as_deref_mut()
     }
 
     /// Returns the charge for the request, to be held until it has been handled.
-    pub fn take_charge(&mut self) -> Option<Charge> {
+    pub(crate) fn take_charge(&mut self) -> Option<Charge> {
         self.charge.take().inspect(Charge::note_complete)
     }
 
     /// Returns the account of the connection that the request came from.
-    pub fn memory(&self) -> &Arc<ConnectionMemory> {
+    pub(crate) fn memory(&self) -> &Arc<ConnectionMemory> {
         &self.memory
     }
 
     /// Returns the next frame. Passes the messages that begin in it to `count`.
-    pub fn poll_counted(
+    pub(crate) fn poll_counted(
         &mut self,
         cx: &mut Context<'_>,
         count: impl FnOnce(FrameStats),

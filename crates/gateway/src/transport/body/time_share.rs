@@ -32,7 +32,7 @@ pub(super) struct TimeShare {
 
 impl TimeShare {
     /// Runs a short step of work, unless the thread must first serve its other calls.
-    pub fn poll_step<T>(&mut self, cx: &mut Context<'_>, step: impl FnOnce() -> T) -> Poll<T> {
+    pub(crate) fn poll_step<T>(&mut self, cx: &mut Context<'_>, step: impl FnOnce() -> T) -> Poll<T> {
         loop {
             if let Some(pause) = &mut self.pause {
                 ready!(pause.as_mut().poll(cx));

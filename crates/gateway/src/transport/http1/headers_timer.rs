@@ -24,7 +24,7 @@ pub(super) struct HeadersTimer {
 }
 
 impl HeadersTimer {
-    pub fn new(state: Arc<ReadState>, full_listeners: watch::Receiver<usize>) -> HeadersTimer {
+    pub(crate) fn new(state: Arc<ReadState>, full_listeners: watch::Receiver<usize>) -> HeadersTimer {
         HeadersTimer {
             state,
             full_listeners,

@@ -81,20 +81,20 @@ impl ReadState {
     }
 
     /// Notes that the previous request has been answered.
-    pub fn await_request(&self) {
+    pub(crate) fn await_request(&self) {
         self.head.lock().is_complete = false;
         self.has_begun.store(false, Ordering::Relaxed);
         self.defers_end.store(false, Ordering::Relaxed);
     }
 
     /// Returns whether a part of the request has arrived.
-    pub fn has_begun(&self) -> bool {
+    pub(crate) fn has_begun(&self) -> bool {
         self.has_begun.load(Ordering::Relaxed)
     }
 
     /// Hides the end of the input until the response has been sent. Health checks with `nc` close their side after the
     /// request, and hyper would drop it.
-    pub fn defer_end(&self) {
+    pub(crate) fn defer_end(&self) {
         self.defers_end.store(true, Ordering::Relaxed);
     }
 }
@@ -110,7 +110,7 @@ pub(super) struct Http1Socket<S> {
 
 impl<S> Http1Socket<S> {
     /// Returns `received` to the front of the stream.
-    pub fn new(received: Vec<u8>, stream: S, state: Arc<ReadState>) -> Http1Socket<S> {
+    pub(crate) fn new(received: Vec<u8>, stream: S, state: Arc<ReadState>) -> Http1Socket<S> {
         Http1Socket {
             received: received.into(),
             stream,

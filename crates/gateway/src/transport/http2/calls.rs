@@ -65,7 +65,7 @@ impl Wake for CallWaker {
 
 impl Calls {
     /// Creates the list for the connection whose task `task` wakes.
-    pub fn new(task: Arc<TaskWaker>) -> Calls {
+    pub(crate) fn new(task: Arc<TaskWaker>) -> Calls {
         Calls {
             open: HashMap::new(),
             ready: Arc::new(ReadyQueue {
@@ -77,7 +77,7 @@ impl Calls {
     }
 
     /// Adds a call. It is polled by the next [`poll`](Self::poll).
-    pub fn start(&mut self, stream: StreamId, call: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn start(&mut self, stream: StreamId, call: impl Future<Output = ()> + Send + 'static) {
         let state = Arc::new(CallWaker {
             stream,
             is_queued: AtomicBool::new(false),
@@ -93,12 +93,12 @@ impl Calls {
 
     /// Removes a call whose client has cancelled it. Drop it without holding the connection's lock, which the call's body
     /// takes.
-    pub fn cancel(&mut self, stream: StreamId) -> Option<Call> {
+    pub(crate) fn cancel(&mut self, stream: StreamId) -> Option<Call> {
         self.open.remove(&stream)
     }
 
     /// Polls each call that was woken once. Passes the streams of those that have panicked to `failed`.
-    pub fn poll(&mut self, mut failed: impl FnMut(StreamId)) {
+    pub(crate) fn poll(&mut self, mut failed: impl FnMut(StreamId)) {
         std::mem::swap(&mut self.polled, &mut *self.ready.streams.lock());
         for stream in self.polled.drain(..) {
             // Calls can have been cancelled since.
@@ -117,7 +117,7 @@ impl Calls {
     }
 
     /// Returns whether a call can make progress.
-    pub fn has_ready(&self) -> bool {
+    pub(crate) fn has_ready(&self) -> bool {
         !self.ready.streams.lock().is_empty()
     }
 }

@@ -67,7 +67,7 @@ impl Responses<'_> {
     /// Writes a successful response with one message of `len` bytes, which `write` appends. `write` does not run if the
     /// client has cancelled the call. Fails if there is no memory for a response that the client does not read.
     /// A response that must wait takes over the `charge` of its call, so that a small one cannot fail.
-    pub fn respond(
+    pub(crate) fn respond(
         &mut self,
         stream: StreamId,
         len: usize,
@@ -110,12 +110,12 @@ impl Responses<'_> {
     }
 
     /// Refuses a request that was not processed, so that its client repeats it at another member.
-    pub fn refuse(&mut self, stream: StreamId) {
+    pub(crate) fn refuse(&mut self, stream: StreamId) {
         refusal::refuse(stream, self.http2, self.client);
     }
 
     /// Writes the response to a failed call.
-    pub fn respond_error(&mut self, stream: StreamId, status: &Status, outcome: Option<Outcome>) {
+    pub(crate) fn respond_error(&mut self, stream: StreamId, status: &Status, outcome: Option<Outcome>) {
         let field = outcome.map(|outcome| (Outcome::HEADER, outcome.name()));
         self.http2.respond_error_with(
             stream,

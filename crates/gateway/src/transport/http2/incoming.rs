@@ -17,16 +17,16 @@ use std::sync::Arc;
 
 /// Access to everything that starting a request needs.
 pub(super) struct Incoming<'a, H> {
-    pub client: &'a Arc<Client>,
-    pub handler: &'a Arc<H>,
-    pub shared: &'a Arc<SharedConnection>,
-    pub state: &'a mut State,
-    pub calls: &'a mut Calls,
+    pub(crate) client: &'a Arc<Client>,
+    pub(crate) handler: &'a Arc<H>,
+    pub(crate) shared: &'a Arc<SharedConnection>,
+    pub(crate) state: &'a mut State,
+    pub(crate) calls: &'a mut Calls,
 }
 
 impl<H: Handler> Incoming<'_, H> {
     /// Returns what a direct call needs to respond.
-    pub fn responses(&mut self) -> Responses<'_> {
+    pub(crate) fn responses(&mut self) -> Responses<'_> {
         Responses {
             http2: &mut self.state.http2,
             calls: self.calls,
@@ -36,7 +36,7 @@ impl<H: Handler> Incoming<'_, H> {
     }
 
     /// Passes a request to the services. `body` is its complete body, or `None` if it arrives later.
-    pub fn start(&mut self, stream: StreamId, head: &Head, body: Option<Bytes>) {
+    pub(crate) fn start(&mut self, stream: StreamId, head: &Head, body: Option<Bytes>) {
         let head_memory = head.memory();
         let charge = match head_memory > SMALL_BYTES {
             true => self.client.memory.charge(head_memory).map(Some),

@@ -27,7 +27,7 @@ pub(super) enum Due {
 }
 
 impl Keepalive {
-    pub fn new(interval: Option<Duration>, timeout: Duration, now: Instant) -> Keepalive {
+    pub(crate) fn new(interval: Option<Duration>, timeout: Duration, now: Instant) -> Keepalive {
         Keepalive {
             interval,
             timeout,
@@ -39,13 +39,13 @@ impl Keepalive {
     }
 
     /// Notes that the client has sent something.
-    pub fn received(&mut self, now: Instant) {
+    pub(crate) fn received(&mut self, now: Instant) {
         self.last_input = now;
         self.is_pinged = false;
     }
 
     /// Returns what is due. Call until it returns `None`: the task of `cx` is then woken in time.
-    pub fn poll(&mut self, now: Instant, cx: &mut Context<'_>) -> Option<Due> {
+    pub(crate) fn poll(&mut self, now: Instant, cx: &mut Context<'_>) -> Option<Due> {
         let interval = self.interval?;
         loop {
             let start = self.last_input + interval;

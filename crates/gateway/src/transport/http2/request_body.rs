@@ -15,7 +15,7 @@ pub(super) struct BodyState {
     end: Option<End>,
     waker: Option<Waker>,
     /// Bytes to discard if the handler stops reading; `None` if the response does not wait for them.
-    pub discarded_max: Option<usize>,
+    pub(crate) discarded_max: Option<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -27,7 +27,7 @@ enum End {
 
 impl BodyState {
     /// Adds data that has arrived.
-    pub fn push(&mut self, data: &[u8], is_end: bool) {
+    pub(crate) fn push(&mut self, data: &[u8], is_end: bool) {
         self.data.extend_from_slice(data);
         if is_end {
             self.end = Some(End::Complete);
@@ -36,7 +36,7 @@ impl BodyState {
     }
 
     /// Ends the body early.
-    pub fn fail(&mut self) {
+    pub(crate) fn fail(&mut self) {
         if self.end.is_none() {
             self.end = Some(End::Failed);
             self.wake();
@@ -76,7 +76,7 @@ impl RequestStream {
     }
 
     /// Returns everything that has arrived since the last call; `None` at the end.
-    pub fn poll_data(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Status>>> {
+    pub(crate) fn poll_data(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Status>>> {
         let mut state = self.connection.lock();
         let state = &mut *state;
         let Some(body) = state.bodies.get_mut(&self.stream) else {
@@ -99,7 +99,7 @@ impl RequestStream {
     }
 
     /// Returns whether everything has been read.
-    pub fn is_end(&self) -> bool {
+    pub(crate) fn is_end(&self) -> bool {
         match self.connection.lock().bodies.get(&self.stream) {
             Some(body) => body.data.is_empty() && matches!(body.end, Some(End::Complete)),
             None => true,

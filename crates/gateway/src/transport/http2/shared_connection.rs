@@ -23,39 +23,39 @@ pub(super) struct TaskWaker {
 
 impl TaskWaker {
     /// Wakes the task. Call after the change that it must see.
-    pub fn wake(&self) {
+    pub(crate) fn wake(&self) {
         if !self.is_running.load(Ordering::SeqCst) {
             self.waker.wake();
         }
     }
 
     /// Begins a turn of the task, which will look for all changes before it ends.
-    pub fn begin(&self, waker: &Waker) {
+    pub(crate) fn begin(&self, waker: &Waker) {
         self.waker.register(waker);
         self.is_running.store(true, Ordering::SeqCst);
     }
 
     /// Ends a turn. Changes made during the turn did not wake the task, so it must check for them after this.
-    pub fn end(&self) {
+    pub(crate) fn end(&self) {
         self.is_running.store(false, Ordering::SeqCst);
     }
 }
 
 /// An HTTP/2 connection. Its task holds the lock while it processes input or output, and never while a call runs.
 pub(super) struct SharedConnection {
-    pub task: Arc<TaskWaker>,
+    pub(crate) task: Arc<TaskWaker>,
     /// Requests that are not calls of the API begin one at a time.
-    pub page_turn: tokio::sync::Mutex<()>,
+    pub(crate) page_turn: tokio::sync::Mutex<()>,
     state: Mutex<State>,
 }
 
 pub(super) struct State {
-    pub http2: Connection,
-    pub unsent: UnsentHeaders,
+    pub(crate) http2: Connection,
+    pub(crate) unsent: UnsentHeaders,
     /// Bodies of requests that have not ended, or have not been read.
-    pub bodies: HashMap<StreamId, BodyState>,
+    pub(crate) bodies: HashMap<StreamId, BodyState>,
     /// Requests whose handlers have stopped reading, until their end.
-    pub discarded: HashMap<StreamId, Discarded>,
+    pub(crate) discarded: HashMap<StreamId, Discarded>,
     /// Streams that accept no further data at the moment, and the calls that wait for them.
     blocked: HashMap<StreamId, Option<Waker>>,
 }
@@ -63,13 +63,13 @@ pub(super) struct State {
 /// The rest of a request that no handler reads.
 pub(super) struct Discarded {
     /// Bytes that may still arrive.
-    pub bytes_left: usize,
+    pub(crate) bytes_left: usize,
     /// Wakes the response that waits for the end.
-    pub waker: Option<Waker>,
+    pub(crate) waker: Option<Waker>,
 }
 
 impl SharedConnection {
-    pub fn new(http2: Connection) -> Arc<SharedConnection> {
+    pub(crate) fn new(http2: Connection) -> Arc<SharedConnection> {
         Arc::new(SharedConnection {
             task: Arc::default(),
             page_turn: Default::default(),
@@ -83,17 +83,23 @@ impl SharedConnection {
         })
     }
 
-    pub fn lock(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
 
-    pub fn send_headers(&self, stream: StreamId, status: StatusCode, headers: &HeaderMap, is_end: bool) {
+    pub(crate) fn send_headers(
+        &self,
+        stream: StreamId,
+        status: StatusCode,
+        headers: &HeaderMap,
+        is_end: bool,
+    ) {
         self.lock().http2.send_headers(stream, status, headers, is_end);
         self.task.wake();
     }
 
     /// Keeps the charge for the headers that were just written, until they have been sent.
-    pub fn hold(&self, charge: Option<Charge>) {
+    pub(crate) fn hold(&self, charge: Option<Charge>) {
         if let Some(charge) = charge {
             let state = &mut *self.lock();
             state.unsent.hold(charge, state.http2.output_len());
@@ -101,14 +107,14 @@ impl SharedConnection {
     }
 
     /// Sends data, and waits until the stream accepts more.
-    pub async fn send_data(&self, stream: StreamId, data: Bytes) {
+    pub(crate) async fn send_data(&self, stream: StreamId, data: Bytes) {
         if !self.start_sending(stream, data) {
             self.drained(stream).await;
         }
     }
 
     /// Waits until a stream accepts more data, after [`start_sending`](Self::start_sending) has returned false.
-    pub async fn drained(&self, stream: StreamId) {
+    pub(crate) async fn drained(&self, stream: StreamId) {
         poll_fn(|cx| match self.lock().blocked.get_mut(&stream) {
             Some(waker) => {
                 *waker = Some(cx.waker().clone());
@@ -120,7 +126,7 @@ impl SharedConnection {
     }
 
     /// Returns whether the stream accepts more data at once.
-    pub fn start_sending(&self, stream: StreamId, data: Bytes) -> bool {
+    pub(crate) fn start_sending(&self, stream: StreamId, data: Bytes) -> bool {
         let mut state = self.lock();
         let accepts_more = state.http2.send_data(stream, data, false);
         if !accepts_more {
@@ -132,18 +138,18 @@ impl SharedConnection {
     }
 
     /// Ends a response without trailers. All of its data must have been accepted.
-    pub fn end(&self, stream: StreamId) {
+    pub(crate) fn end(&self, stream: StreamId) {
         self.lock().http2.send_data(stream, Bytes::new(), true);
         self.task.wake();
     }
 
-    pub fn send_trailers(&self, stream: StreamId, trailers: HeaderMap) {
+    pub(crate) fn send_trailers(&self, stream: StreamId, trailers: HeaderMap) {
         self.lock().http2.send_trailers(stream, trailers);
         self.task.wake();
     }
 
     /// Returns whether a response must wait for the end of its request. If its handler still reads, it never will.
-    pub fn is_discarding(&self, stream: StreamId) -> bool {
+    pub(crate) fn is_discarding(&self, stream: StreamId) -> bool {
         let mut state = self.lock();
         if let Some(body) = state.bodies.get_mut(&stream) {
             body.discarded_max = None;
@@ -151,7 +157,7 @@ impl SharedConnection {
         state.discarded.contains_key(&stream)
     }
 
-    pub fn reset(&self, stream: StreamId, reason: Reason) {
+    pub(crate) fn reset(&self, stream: StreamId, reason: Reason) {
         let mut state = self.lock();
         state.http2.reset(stream, reason);
         state.blocked.remove(&stream);
@@ -162,7 +168,7 @@ impl SharedConnection {
 
 impl State {
     /// Wakes the calls whose streams accept data again.
-    pub fn wake_drained(&mut self) {
+    pub(crate) fn wake_drained(&mut self) {
         while let Some(stream) = self.http2.next_drained() {
             if let Some(Some(waker)) = self.blocked.remove(&stream) {
                 waker.wake();
@@ -171,7 +177,7 @@ impl State {
     }
 
     /// Passes data of a request to its body, or discards it.
-    pub fn receive(&mut self, stream: StreamId, data: &[u8], is_end: bool) {
+    pub(crate) fn receive(&mut self, stream: StreamId, data: &[u8], is_end: bool) {
         if let Some(body) = self.bodies.get_mut(&stream) {
             return body.push(data, is_end);
         }
@@ -192,7 +198,7 @@ impl State {
     }
 
     /// Forgets a stream that the client has reset.
-    pub fn forget(&mut self, stream: StreamId) {
+    pub(crate) fn forget(&mut self, stream: StreamId) {
         self.discarded.remove(&stream);
         self.blocked.remove(&stream);
         if let Some(body) = self.bodies.get_mut(&stream) {
@@ -201,7 +207,7 @@ impl State {
     }
 
     /// Ends all bodies: nothing more will arrive.
-    pub fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         self.bodies.values_mut().for_each(BodyState::fail);
         self.blocked.clear();
     }

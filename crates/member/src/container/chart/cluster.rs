@@ -32,18 +32,18 @@ pub(super) fn own_pod(release: &Release) -> Result<u32, String> {
 
 /// How the release's clients connect. The manifests set the variables of `quoratectl`.
 pub(super) struct Access {
-    pub scheme: String,
-    pub options: Options,
+    pub(crate) scheme: String,
+    pub(crate) options: Options,
     /// The password without the white space that a Secret often has if it was made from a file.
-    pub password: Result<String, String>,
+    pub(crate) password: Result<String, String>,
 }
 
 /// A connection to a member with a quorum, and its member list.
 pub(super) struct Cluster {
-    pub client: Client,
-    pub members: Vec<Member>,
+    pub(crate) client: Client,
+    pub(crate) members: Vec<Member>,
     /// Whether the members reach each other without TLS.
-    pub has_plain_peers: bool,
+    pub(crate) has_plain_peers: bool,
 }
 
 impl Access {

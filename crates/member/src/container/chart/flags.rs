@@ -26,8 +26,8 @@ const STORAGE_MEMORY_BYTES_MIN: u64 = 96 << 20;
 /// The flags of a server, and the variables that it must not get.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) struct Flags {
-    pub settings: Vec<String>,
-    pub ignored_variables: Vec<String>,
+    pub(crate) settings: Vec<String>,
+    pub(crate) ignored_variables: Vec<String>,
 }
 
 impl Flags {

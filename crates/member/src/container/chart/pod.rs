@@ -34,7 +34,7 @@ const KEEP_PLAIN_PEERS: &str = "KEEP_PLAIN_PEERS";
 const SEE_README: &str = "See \"A pod waits\" in the chart's README";
 
 pub(super) struct Pod {
-    pub release: Release,
+    pub(crate) release: Release,
     number: u32,
     flags: Flags,
     engines: Engines,
@@ -44,10 +44,10 @@ pub(super) struct Pod {
     peer_scheme: String,
     /// Whether the manifest's TLS between members does not apply, because the cluster is older than it.
     keeps_plain_peers: Cell<bool>,
-    pub name: String,
-    pub access: Access,
-    pub volume: Volume,
-    pub child: Child,
+    pub(crate) name: String,
+    pub(crate) access: Access,
+    pub(crate) volume: Volume,
+    pub(crate) child: Child,
 }
 
 /// Runs until the pod is stopped or the server fails. `settings` are flags for the server.

@@ -19,7 +19,7 @@ impl HistoryIndex {
     /// Loads the next earlier changes, if a client has read before them. `view` is the newest one, and `chunk_keys` the
     /// size of its chunks. Returns whether there was work. Only one thread may load.
     #[seeded_bug(MvccBug::RevisionLoadedInPart, is_whole => true)]
-    pub fn load_step(&self, view: &View, chunk_keys: u64) -> Result<bool> {
+    pub(crate) fn load_step(&self, view: &View, chunk_keys: u64) -> Result<bool> {
         let wanted = Revision(self.wanted.load(Relaxed)).max(view.compacted);
         let state = self.state.read();
         let Some((last, mut counts)) = state.origin.clone().filter(|(revision, _)| wanted < *revision) else {

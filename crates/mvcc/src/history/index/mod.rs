@@ -74,7 +74,7 @@ impl Link {
         ..Link::NONE
     };
 
-    pub fn new(at: RevisionKey, replaced: Option<PreviousVersion>) -> Link {
+    pub(crate) fn new(at: RevisionKey, replaced: Option<PreviousVersion>) -> Link {
         let Some(replaced) = replaced else {
             return Link::NONE;
         };
@@ -92,7 +92,7 @@ impl Link {
 
 impl HistoryIndex {
     /// Returns an empty index for a store that is at `revision`, with these counts.
-    pub fn new(revision: Revision, counts: &KeyCountIndex, row_cache_bytes: usize) -> HistoryIndex {
+    pub(crate) fn new(revision: Revision, counts: &KeyCountIndex, row_cache_bytes: usize) -> HistoryIndex {
         HistoryIndex {
             state: RwLock::new(State {
                 origin: Some((revision, counts.clone())),
@@ -105,7 +105,7 @@ impl HistoryIndex {
 
     /// Returns the version that the change at `at` replaced, with a length of at most 65,535. `None` if that is unknown.
     #[seeded_bug(MvccBug::LinkLosesSub, link.sub.into() => 0)]
-    pub fn replaced_by(&self, at: RevisionKey) -> Option<Option<PreviousVersion>> {
+    pub(crate) fn replaced_by(&self, at: RevisionKey) -> Option<Option<PreviousVersion>> {
         let state = self.state.read();
         let after = state.blocks.partition_point(|block| block.first <= at.main);
         match state.blocks[after.checked_sub(1)?].link(at)? {
@@ -122,12 +122,12 @@ impl HistoryIndex {
     }
 
     /// Returns the oldest loaded copy of the count index at or after `revision`.
-    pub fn counts_at_or_after(&self, revision: Revision) -> Option<CountsAt> {
+    pub(crate) fn counts_at_or_after(&self, revision: Revision) -> Option<CountsAt> {
         self.state.read().counts.at_or_after(revision).cloned()
     }
 
     /// Notes that a client reads at `revision`.
-    pub fn want(&self, revision: Revision) {
+    pub(crate) fn want(&self, revision: Revision) {
         // Most reads only load, so that the cores share the cache line.
         if revision.0 < self.wanted.load(Relaxed) {
             self.wanted.fetch_min(revision.0, Relaxed);
@@ -135,7 +135,7 @@ impl HistoryIndex {
     }
 
     /// Adds committed changes, in order. Then drops the oldest ones if they are compacted or do not fit.
-    pub fn append(&self, changes: impl Iterator<Item = (RevisionKey, Link)>, compacted: Revision) {
+    pub(crate) fn append(&self, changes: impl Iterator<Item = (RevisionKey, Link)>, compacted: Revision) {
         let state = &mut *self.state.write();
         for (at, link) in changes {
             state.bytes += push(&mut state.blocks, at, link);

@@ -31,7 +31,7 @@ struct FileFingerprint {
 }
 
 impl<T> FileReloader<T> {
-    pub fn new(
+    pub(crate) fn new(
         files: Vec<PathBuf>,
         make: impl FnOnce() -> Result<T, Error>,
     ) -> Result<FileReloader<T>, Error> {
@@ -43,7 +43,7 @@ impl<T> FileReloader<T> {
     }
 
     /// Creates a reloader for files that cannot be loaded yet. The next call of [`FileReloader::current`] tries again.
-    pub fn unloaded(files: Vec<PathBuf>, placeholder: T) -> FileReloader<T> {
+    pub(crate) fn unloaded(files: Vec<PathBuf>, placeholder: T) -> FileReloader<T> {
         let state = Mutex::new(State {
             fingerprints: Vec::new(),
             value: Arc::new(placeholder),
@@ -53,7 +53,7 @@ impl<T> FileReloader<T> {
 
     /// Returns the value for the current files. `make` gets the previous value. After an error, the next call tries
     /// again.
-    pub fn current(&self, make: impl FnOnce(&T) -> Result<T, Error>) -> Result<Arc<T>, Error> {
+    pub(crate) fn current(&self, make: impl FnOnce(&T) -> Result<T, Error>) -> Result<Arc<T>, Error> {
         let fingerprints = fingerprints(&self.files);
         let mut state = self.state.lock();
         if state.fingerprints != fingerprints {
@@ -64,7 +64,7 @@ impl<T> FileReloader<T> {
     }
 
     /// Returns the last value without checking the files.
-    pub fn last(&self) -> Arc<T> {
+    pub(crate) fn last(&self) -> Arc<T> {
         Arc::clone(&self.state.lock().value)
     }
 }

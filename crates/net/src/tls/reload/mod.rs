@@ -1,4 +1,4 @@
 //! Follows changes of certificate files while the process runs.
 
-pub mod file_reloader;
-pub mod reloading_config;
+pub(crate) mod file_reloader;
+pub(crate) mod reloading_config;

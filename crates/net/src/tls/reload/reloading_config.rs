@@ -13,19 +13,19 @@ use x509::{Purpose, TrustedRoots};
 /// The files that one side uses.
 #[derive(Debug)]
 pub(crate) struct Sources {
-    pub pair: Option<KeyPairPaths>,
+    pub(crate) pair: Option<KeyPairPaths>,
     /// Whether this side verifies the other.
-    pub verifies: bool,
+    pub(crate) verifies: bool,
     /// `None` for the system's CAs.
-    pub trusted_ca: Option<PathBuf>,
+    pub(crate) trusted_ca: Option<PathBuf>,
 }
 
 /// The content of [`Sources`].
 pub(crate) struct Material {
-    pub key: Option<Arc<CertifiedKey>>,
+    pub(crate) key: Option<Arc<CertifiedKey>>,
     /// `None` if this side does not verify the other.
-    pub roots: Option<TrustedRoots>,
-    pub policy: VerifyPolicy,
+    pub(crate) roots: Option<TrustedRoots>,
+    pub(crate) policy: VerifyPolicy,
 }
 
 type Build<C> = Box<dyn Fn(Material) -> Result<C, Error> + Send + Sync>;
@@ -51,7 +51,7 @@ struct Loaded<C> {
 
 impl<C: Send + Sync + 'static> ReloadingConfig<C> {
     /// Loads all files, and adds their certificates to [`crate::tls::certificates_in_use`].
-    pub fn new(
+    pub(crate) fn new(
         options: &Options,
         sources: Sources,
         build: Build<C>,
@@ -77,7 +77,7 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
     }
 
     /// Returns the configuration for the current files, or the last valid one if they cannot be loaded.
-    pub fn current(&self) -> Arc<C> {
+    pub(crate) fn current(&self) -> Arc<C> {
         let loaded = self.reload().unwrap_or_else(|error| {
             tracing::warn!(
                 error = error.to_string(),
@@ -98,7 +98,7 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
     }
 
     /// Returns an error if every certificate of the other side is rejected for lack of a CA.
-    pub fn check_roots(&self) -> Result<(), Error> {
+    pub(crate) fn check_roots(&self) -> Result<(), Error> {
         match self.loaded.last().lacks_roots {
             true => Err(self.no_roots()),
             false => Ok(()),

@@ -13,7 +13,7 @@ use x509::{Certificate, RevocationList, pem};
 /// The revocation lists of a file, which is reloaded when it has changed.
 #[derive(Debug)]
 pub(crate) struct Crl {
-    pub path: PathBuf,
+    pub(crate) path: PathBuf,
     lists: FileReloader<Lists>,
 }
 
@@ -27,7 +27,7 @@ pub(crate) struct Lists {
 
 impl Crl {
     /// Loads the list. As in etcd, the file may appear after the start.
-    pub fn open(path: &Path) -> Crl {
+    pub(crate) fn open(path: &Path) -> Crl {
         let files = vec![path.to_owned()];
         let loaded = FileReloader::new(files.clone(), || read_lists(path));
         let lists = loaded.unwrap_or_else(|error| {
@@ -44,7 +44,7 @@ impl Crl {
     }
 
     /// Returns the lists that the file has now.
-    pub fn current(&self) -> Result<Arc<Lists>, Error> {
+    pub(crate) fn current(&self) -> Result<Arc<Lists>, Error> {
         self.lists.current(|previous| {
             let next = read_lists(&self.path)?;
             let removed = previous.entries.difference(&next.entries).count();
@@ -60,13 +60,13 @@ impl Crl {
     }
 
     /// Returns the lists that were read last.
-    pub fn last(&self) -> Arc<Lists> {
+    pub(crate) fn last(&self) -> Arc<Lists> {
         self.lists.last()
     }
 
     /// Rejects revoked certificates. Rejects all certificates while the list cannot be read, because any of them might
     /// be revoked.
-    pub fn check<'a>(
+    pub(crate) fn check<'a>(
         &self,
         presented: impl IntoIterator<Item = &'a Certificate>,
     ) -> Result<(), rustls::Error> {
@@ -84,7 +84,7 @@ impl Crl {
 
 impl Lists {
     /// Returns whether one of the lists is from the CA of a certificate.
-    pub fn has_issuer_of(&self, certificate: &Certificate) -> bool {
+    pub(crate) fn has_issuer_of(&self, certificate: &Certificate) -> bool {
         self.lists.iter().any(|list| list.has_issuer_of(certificate))
     }
 
@@ -92,7 +92,7 @@ impl Lists {
     /// meant for a certificate whose own CA has none, or whose number is too long to match by chance.
     ///
     /// `had_own_list` says that the certificate's CA has a list, even if it is not among these.
-    pub fn revokes(&self, certificate: &Certificate, had_own_list: bool) -> bool {
+    pub(crate) fn revokes(&self, certificate: &Certificate, had_own_list: bool) -> bool {
         let mut matching = self.lists.iter().filter(|list| list.has_serial_of(certificate));
         matching.any(|list| {
             list.has_issuer_of(certificate)

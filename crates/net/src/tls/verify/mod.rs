@@ -1,8 +1,8 @@
 //! Verifiers for rustls. They check the chain with the crate `x509`, then the allowed names and the revocation list.
 
-pub mod crl;
+pub(crate) mod crl;
 pub(crate) mod rejected;
-pub mod signatures;
+pub(crate) mod signatures;
 
 use crate::tls::AllowedNames;
 use crl::Crl;
@@ -26,8 +26,8 @@ pub(crate) const RSA_BITS_MAX: usize = 8192;
 /// Checks beyond the chain of signatures.
 #[derive(Clone, Debug)]
 pub(crate) struct VerifyPolicy {
-    pub allowed: AllowedNames,
-    pub crl: Option<Arc<Crl>>,
+    pub(crate) allowed: AllowedNames,
+    pub(crate) crl: Option<Arc<Crl>>,
 }
 
 impl VerifyPolicy {
@@ -174,10 +174,10 @@ impl Presented {
 /// Verifies client certificates.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
-    pub roots: TrustedRoots,
+    pub(crate) roots: TrustedRoots,
     /// Names of CAs, by which a client chooses among its certificates.
-    pub hints: Vec<DistinguishedName>,
-    pub policy: VerifyPolicy,
+    pub(crate) hints: Vec<DistinguishedName>,
+    pub(crate) policy: VerifyPolicy,
 }
 
 impl ClientCertVerifier for ClientVerifier {
@@ -226,8 +226,8 @@ impl ClientCertVerifier for ClientVerifier {
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
     /// `None` accepts any well-formed certificate. The server must still prove that it holds the key.
-    pub roots: Option<TrustedRoots>,
-    pub policy: VerifyPolicy,
+    pub(crate) roots: Option<TrustedRoots>,
+    pub(crate) policy: VerifyPolicy,
 }
 
 impl ServerCertVerifier for ServerVerifier {

@@ -79,7 +79,7 @@ fn is_allowed_in_tls13(scheme: Scheme, key: KeyType) -> bool {
 pub(crate) struct HandshakeKey(Arc<PrivateKey>);
 
 impl HandshakeKey {
-    pub fn new(key: PrivateKey) -> HandshakeKey {
+    pub(crate) fn new(key: PrivateKey) -> HandshakeKey {
         HandshakeKey(Arc::new(key))
     }
 }

@@ -8,12 +8,12 @@ use std::io;
 
 /// Errors of both sides, as they are logged.
 #[derive(Debug, Default, PartialEq)]
-pub struct Outcome {
+pub(super) struct Outcome {
     pub server: Option<String>,
     pub client: Option<String>,
 }
 
-pub fn handshake(server: &Server, client: &Client, host: &str) -> Outcome {
+pub(super) fn handshake(server: &Server, client: &Client, host: &str) -> Outcome {
     let mut server = ServerConnection::new(server.config()).unwrap();
     let name = ServerName::try_from(host.to_owned()).unwrap();
     let mut client = ClientConnection::new(client.config().unwrap(), name).unwrap();

@@ -14,14 +14,14 @@ use time::OffsetDateTime;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// CA with a directory for its files.
-pub struct TestCa {
+pub(super) struct TestCa {
     pub dir: TempDir,
     issuer: Issuer<'static, KeyPair>,
 }
 
 /// Contents of a certificate.
 #[derive(Clone)]
-pub struct Leaf {
+pub(super) struct Leaf {
     pub name: String,
     pub hosts: Vec<String>,
     pub serial: u64,
@@ -33,7 +33,7 @@ pub struct Leaf {
 
 impl Leaf {
     /// Returns a certificate for localhost that is valid now, for servers and clients.
-    pub fn new(name: &str) -> Leaf {
+    pub(super) fn new(name: &str) -> Leaf {
         Leaf {
             name: name.to_owned(),
             hosts: vec!["localhost".into(), "127.0.0.1".into()],
@@ -80,7 +80,7 @@ impl Leaf {
 }
 
 #[expect(clippy::disallowed_methods, reason = "rustls asks the machine's clock")]
-pub fn now() -> SystemTime {
+pub(super) fn now() -> SystemTime {
     SystemTime::now()
 }
 
@@ -94,16 +94,16 @@ fn day(days: i64) -> OffsetDateTime {
 }
 
 impl TestCa {
-    pub fn new() -> TestCa {
+    pub(super) fn new() -> TestCa {
         TestCa::with(|_| {})
     }
 
     /// Returns a CA whose own certificate is changed.
-    pub fn with(change: fn(&mut CertificateParams)) -> TestCa {
+    pub(super) fn with(change: fn(&mut CertificateParams)) -> TestCa {
         TestCa::named("authority", change)
     }
 
-    pub fn named(name: &str, change: fn(&mut CertificateParams)) -> TestCa {
+    pub(super) fn named(name: &str, change: fn(&mut CertificateParams)) -> TestCa {
         let dir = TempDir::new().unwrap();
         let leaf = Leaf {
             authority: true,
@@ -119,7 +119,7 @@ impl TestCa {
     }
 
     /// Returns a CA that this one has signed.
-    pub fn intermediate(&self, serial: u64) -> TestCa {
+    pub(super) fn intermediate(&self, serial: u64) -> TestCa {
         let leaf = Leaf {
             authority: true,
             hosts: Vec::new(),
@@ -133,29 +133,29 @@ impl TestCa {
         TestCa { dir, issuer }
     }
 
-    pub fn file(&self) -> PathBuf {
+    pub(super) fn file(&self) -> PathBuf {
         self.dir.path().join("ca.pem")
     }
 
     /// Issues a certificate with its key, and replaces existing files of that name.
-    pub fn issue_as(&self, file: &str, leaf: &Leaf) -> KeyPairPaths {
+    pub(super) fn issue_as(&self, file: &str, leaf: &Leaf) -> KeyPairPaths {
         let key = KeyPair::generate().unwrap();
         let certificate = leaf.params().signed_by(&key, &self.issuer).unwrap();
         write(self.dir.path(), file, &certificate.pem(), &key)
     }
 
-    pub fn issue(&self, leaf: &Leaf) -> KeyPairPaths {
+    pub(super) fn issue(&self, leaf: &Leaf) -> KeyPairPaths {
         self.issue_as(&leaf.name, leaf)
     }
 
     /// Writes a revocation list with these serial numbers. Its validity period is long over.
-    pub fn revoke(&self, serials: &[u64]) -> PathBuf {
+    pub(super) fn revoke(&self, serials: &[u64]) -> PathBuf {
         let path = self.dir.path().join("revoked.crl");
         std::fs::write(&path, self.revocation_list(serials).der()).unwrap();
         path
     }
 
-    pub fn revocation_list(&self, serials: &[u64]) -> rcgen::CertificateRevocationList {
+    pub(super) fn revocation_list(&self, serials: &[u64]) -> rcgen::CertificateRevocationList {
         let revoked = |serial: &u64| RevokedCertParams {
             serial_number: SerialNumber::from(*serial),
             revocation_time: day(-9),
@@ -175,7 +175,7 @@ impl TestCa {
 }
 
 /// Generates a self-signed certificate.
-pub fn self_signed_leaf(dir: &Path, leaf: &Leaf) -> KeyPairPaths {
+pub(super) fn self_signed_leaf(dir: &Path, leaf: &Leaf) -> KeyPairPaths {
     let key = KeyPair::generate().unwrap();
     let certificate = leaf.params().self_signed(&key).unwrap();
     write(dir, &leaf.name, &certificate.pem(), &key)

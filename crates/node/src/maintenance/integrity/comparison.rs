@@ -14,7 +14,7 @@ const SCAN_BYTES_MAX: u64 = 2 << 20;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of this module must find.
-    pub enum ComparisonBug {
+    pub(crate) enum ComparisonBug {
         /// A learner asks for hashes.
         LearnerAsks,
         /// A large store is scanned.

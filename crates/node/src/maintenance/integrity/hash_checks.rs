@@ -46,7 +46,7 @@ impl Maintenance<'_> {
 
     /// Returns the members that have the same history as this one, but different data. Skips those that do not respond.
     /// Reads all keys.
-    pub async fn differing_members(self) -> Result<Vec<MemberId>> {
+    pub(crate) async fn differing_members(self) -> Result<Vec<MemberId>> {
         let own = own_hash(self.node).await?;
         Ok(differing_from(self.node, own).await)
     }

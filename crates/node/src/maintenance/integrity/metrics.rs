@@ -29,7 +29,7 @@ metrics! {
 }
 
 impl IntegrityMetrics {
-    pub fn register(registry: &Registry) -> Result<IntegrityMetrics> {
+    pub(crate) fn register(registry: &Registry) -> Result<IntegrityMetrics> {
         let metrics = IntegrityMetrics::new()?;
         registry.register(Box::new(metrics.clone()))?;
         for part in [Part::Store, Part::Log] {

@@ -29,7 +29,7 @@ pub(crate) struct Monitor {
 }
 
 impl Monitor {
-    pub fn new(node: Core, integrity: Arc<Integrity>) -> Monitor {
+    pub(crate) fn new(node: Core, integrity: Arc<Integrity>) -> Monitor {
         Monitor {
             reported: None,
             next_handover: Duration::ZERO,

@@ -28,8 +28,8 @@ pub(super) struct Outgoing {
 
 /// The engine's transport. Holds snapshots back until [`SnapshotSender`] has verified them.
 pub(crate) struct VerifyingTransport {
-    pub inner: Arc<dyn Transport>,
-    pub integrity: Weak<Integrity>,
+    pub(crate) inner: Arc<dyn Transport>,
+    pub(crate) integrity: Weak<Integrity>,
 }
 
 impl Transport for VerifyingTransport {

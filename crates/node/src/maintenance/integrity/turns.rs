@@ -50,12 +50,12 @@ pub(crate) fn announcer(request: &Request) -> Option<MemberId> {
 }
 
 impl Turns {
-    pub fn on_own(&mut self, now: Duration) {
+    pub(crate) fn on_own(&mut self, now: Duration) {
         self.applied_at = self.proposed_at.map(|_| now);
     }
 
     /// Handles the announcement of another member, or a snapshot.
-    pub fn on_other(&mut self, member: Option<MemberId>, now: Duration) {
+    pub(crate) fn on_other(&mut self, member: Option<MemberId>, now: Duration) {
         self.others.insert(member, now);
         if self.applied_at.is_none() {
             self.proposed_at = None;
@@ -63,7 +63,7 @@ impl Turns {
     }
 
     /// Forgets announcements that are old, or whose members have connected again since.
-    pub fn expire(
+    pub(crate) fn expire(
         &mut self,
         now: Duration,
         election: Duration,
@@ -75,7 +75,7 @@ impl Turns {
         });
     }
 
-    pub fn next(&mut self, now: Duration, election: Duration) -> Turn {
+    pub(crate) fn next(&mut self, now: Duration, election: Duration) -> Turn {
         if self
             .proposed_at
             .take_if(|at| now >= *at + election * STOP_WITHIN)

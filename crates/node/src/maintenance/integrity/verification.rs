@@ -26,7 +26,7 @@ pub(crate) struct Verification {
 }
 
 impl Verification {
-    pub fn new(node: Arc<Shared>, integrity: Arc<Integrity>, is_paced: bool) -> Verification {
+    pub(crate) fn new(node: Arc<Shared>, integrity: Arc<Integrity>, is_paced: bool) -> Verification {
         Verification {
             node,
             integrity,

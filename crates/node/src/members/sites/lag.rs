@@ -26,11 +26,11 @@ pub(crate) struct Lag {
     /// Duration of the last successful barrier.
     last: Duration,
     /// Its start. The replica has all writes that were acknowledged before.
-    pub caught_up_at: Option<Duration>,
+    pub(crate) caught_up_at: Option<Duration>,
 }
 
 impl Lag {
-    pub fn at(&self, now: Duration) -> Duration {
+    pub(crate) fn at(&self, now: Duration) -> Duration {
         let waited = self.waiting_since.map(|since| now.saturating_sub(since));
         waited.unwrap_or_default().max(self.last)
     }

@@ -10,8 +10,8 @@ const STEPS_MAX: usize = 1024;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct EntryTimes {
     /// Start of the write, and end of the sync.
-    pub written: Option<(Duration, Duration)>,
-    pub committed: Option<Duration>,
+    pub(crate) written: Option<(Duration, Duration)>,
+    pub(crate) committed: Option<Duration>,
 }
 
 /// The latest writes and commits. Each covers several entries.
@@ -25,17 +25,17 @@ pub(super) struct LogTimes {
 
 impl LogTimes {
     /// Records that the entries from `first` to `last` were written and synced.
-    pub fn written(&mut self, first: u64, last: u64, started: Duration, synced: Duration) {
+    pub(crate) fn written(&mut self, first: u64, last: u64, started: Duration, synced: Duration) {
         self.writes.push(first, last, (started, synced));
     }
 
     /// Records that the commit index increased to `index`.
-    pub fn committed(&mut self, index: u64, at: Duration) {
+    pub(crate) fn committed(&mut self, index: u64, at: Duration) {
         self.commits.push(self.committed + 1, index, at);
         self.committed = index;
     }
 
-    pub fn of(&self, index: u64) -> EntryTimes {
+    pub(crate) fn of(&self, index: u64) -> EntryTimes {
         EntryTimes {
             written: self.writes.find(index),
             committed: self.commits.find(index),

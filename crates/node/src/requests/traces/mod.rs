@@ -45,14 +45,14 @@ pub(crate) struct EntryTraces {
 
 /// A traced request that has been applied.
 pub(crate) struct AppliedRequest {
-    pub entry: TracedEntry,
-    pub index: u64,
+    pub(crate) entry: TracedEntry,
+    pub(crate) index: u64,
     /// When this member began to apply it.
-    pub started: Duration,
+    pub(crate) started: Duration,
 }
 
 impl EntryTraces {
-    pub fn new(tracer: Arc<Tracer>) -> EntryTraces {
+    pub(crate) fn new(tracer: Arc<Tracer>) -> EntryTraces {
         EntryTraces {
             tracer,
             requests: Mutex::default(),
@@ -64,13 +64,13 @@ impl EntryTraces {
     }
 
     /// Registers a request that this member proposes at `now`, if the current task serves a traced call.
-    pub fn propose_in_task(&self, id: u64, now: Duration) {
+    pub(crate) fn propose_in_task(&self, id: u64, now: Duration) {
         // Fails without a traced call.
         let _ = CALL.try_with(|call| self.propose(TracedRequest { id, parent: *call }, now));
     }
 
     /// Registers a request that this member proposes at `now`.
-    pub fn propose(&self, request: TracedRequest, now: Duration) {
+    pub(crate) fn propose(&self, request: TracedRequest, now: Duration) {
         let entry = TracedEntry {
             parent: request.parent,
             proposed: Some(now),
@@ -85,7 +85,7 @@ impl EntryTraces {
     }
 
     /// Registers requests that another member has proposed.
-    pub fn add_announced(&self, requests: Vec<TracedRequest>, now: Duration) {
+    pub(crate) fn add_announced(&self, requests: Vec<TracedRequest>, now: Duration) {
         let entry = |parent| TracedEntry {
             parent,
             proposed: None,
@@ -107,7 +107,7 @@ impl EntryTraces {
     }
 
     /// Removes and returns a request that is applied at `now`, if it is traced.
-    pub fn take(&self, id: u64, now: Duration) -> Option<TracedEntry> {
+    pub(crate) fn take(&self, id: u64, now: Duration) -> Option<TracedEntry> {
         if self.count.load(Ordering::Acquire) == 0 {
             return None;
         }
@@ -118,7 +118,7 @@ impl EntryTraces {
     }
 
     /// Waits for requests that the other members should know, and returns them.
-    pub async fn next_announcements(&self) -> Vec<TracedRequest> {
+    pub(crate) async fn next_announcements(&self) -> Vec<TracedRequest> {
         loop {
             let requests = mem::take(&mut *self.announcements.lock());
             if !requests.is_empty() {
@@ -129,20 +129,20 @@ impl EntryTraces {
     }
 
     /// Records that entries were written and synced.
-    pub fn written(&self, entries: &raft_engine::EntryRange, started: Duration, now: Duration) {
+    pub(crate) fn written(&self, entries: &raft_engine::EntryRange, started: Duration, now: Duration) {
         self.times
             .lock()
             .written(entries.first, entries.last, started, now);
     }
 
     /// Records that all entries up to `index` are committed.
-    pub fn committed(&self, index: u64, now: Duration) {
+    pub(crate) fn committed(&self, index: u64, now: Duration) {
         self.times.lock().committed(index, now);
     }
 
     /// Records the spans of requests whose batch has just been committed to the store.
     #[cold]
-    pub fn applied(&self, requests: &mut Vec<AppliedRequest>, clock: &Clock) {
+    pub(crate) fn applied(&self, requests: &mut Vec<AppliedRequest>, clock: &Clock) {
         let (now, time_of_day) = (clock.now(), clock.time_of_day());
         let since_epoch = |time: Duration| time_of_day.saturating_sub(now.saturating_sub(time));
         for request in requests.drain(..) {

@@ -15,9 +15,9 @@ const LIFETIME: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy)]
 pub(crate) struct TracedEntry {
     /// Parent of the request's spans.
-    pub parent: SpanContext,
+    pub(crate) parent: SpanContext,
     /// When this member proposed it. `None` for requests of other members.
-    pub proposed: Option<Duration>,
+    pub(crate) proposed: Option<Duration>,
 }
 
 /// Traced requests by id.
@@ -29,12 +29,12 @@ pub(super) struct TracedRequests {
 }
 
 impl TracedRequests {
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
 
     /// Adds a request. Forgets the oldest one if there are too many.
-    pub fn insert(&mut self, id: u64, entry: TracedEntry, now: Duration) {
+    pub(crate) fn insert(&mut self, id: u64, entry: TracedEntry, now: Duration) {
         if self.added.len() >= REQUESTS_MAX {
             self.forget_oldest();
         }
@@ -43,7 +43,7 @@ impl TracedRequests {
     }
 
     /// Removes and returns a request.
-    pub fn take(&mut self, id: u64, now: Duration) -> Option<TracedEntry> {
+    pub(crate) fn take(&mut self, id: u64, now: Duration) -> Option<TracedEntry> {
         while self
             .added
             .front()

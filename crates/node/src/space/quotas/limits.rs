@@ -15,8 +15,8 @@ const RESERVES: [(i64, u64); 2] = [(4096, 20), (128, 4)];
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StoreSpace {
     /// Quota of the store; `None` if history cannot fill it.
-    pub quota: Option<u64>,
-    pub in_use: u64,
+    pub(crate) quota: Option<u64>,
+    pub(crate) in_use: u64,
 }
 
 impl Quota {

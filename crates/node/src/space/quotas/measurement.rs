@@ -36,7 +36,7 @@ pub(crate) enum Step {
 
 impl Measurement {
     /// Requests new counts if the keys of the quotas have changed.
-    pub fn update_parts(
+    pub(crate) fn update_parts(
         &mut self,
         quotas: &[Quota],
         auth: Arc<AuthSnapshot>,
@@ -63,7 +63,7 @@ impl Measurement {
 
     /// Reads the next part. After the last one, reads the history and publishes the result in `usage`.
     #[seeded_bug(SpaceBug::HistoryNotMeasured, view.visit_history_sizes(..)? => ())]
-    pub fn step(
+    pub(crate) fn step(
         &mut self,
         store: &Store,
         usage: &QuotaUsage,

@@ -110,13 +110,13 @@ impl fmt::Display for QuotaScope {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Parts {
     /// First key of each part but the first, in order.
-    pub starts: Vec<Bytes>,
+    pub(crate) starts: Vec<Bytes>,
     /// Numbers of the parts that each quota consists of. The first part, number 0, belongs to none.
-    pub of_quotas: Vec<Vec<usize>>,
+    pub(crate) of_quotas: Vec<Vec<usize>>,
 }
 
 impl Parts {
-    pub fn new(quotas: &[Quota], auth: &AuthSnapshot) -> Parts {
+    pub(crate) fn new(quotas: &[Quota], auth: &AuthSnapshot) -> Parts {
         let ranges: Vec<Vec<KeyRange>> = quotas.iter().map(|quota| quota.scope.ranges(auth)).collect();
         let mut starts: Vec<Bytes> = ranges.iter().flatten().flat_map(ends).collect();
         starts.sort_unstable();
@@ -144,7 +144,7 @@ impl Parts {
     }
 
     /// Returns the keys of a part; `None` if no quota limits them.
-    pub fn range(&self, part: usize) -> Option<KeyRange> {
+    pub(crate) fn range(&self, part: usize) -> Option<KeyRange> {
         let start = self.starts.get(part.checked_sub(1)?)?.clone();
         if !self.of_quotas.iter().any(|parts| parts.contains(&part)) {
             return None;
@@ -168,11 +168,11 @@ fn ends(range: &KeyRange) -> Vec<Bytes> {
 /// Usage of one quota.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct ScopeUsage {
-    pub live: Usage,
+    pub(crate) live: Usage,
     /// Bytes of the versions that a compaction can remove.
-    pub history: i64,
+    pub(crate) history: i64,
     /// Bytes of the live keys when counting began.
-    pub initial_bytes: i64,
+    pub(crate) initial_bytes: i64,
 }
 
 /// Usage of all quotas of this member.
@@ -204,7 +204,7 @@ pub(crate) enum Measured {
 }
 
 impl QuotaUsage {
-    pub fn set(&self, measured: Measured) {
+    pub(crate) fn set(&self, measured: Measured) {
         self.measured.store(Arc::new(measured));
         self.idle.store(None);
     }
@@ -218,7 +218,7 @@ impl QuotaUsage {
     }
 
     /// Returns the usage of a quota, by its position in the options; `None` if it is not known yet.
-    pub fn get(&self, quota: usize, view: &View) -> Option<ScopeUsage> {
+    pub(crate) fn get(&self, quota: usize, view: &View) -> Option<ScopeUsage> {
         match &**self.measured.load() {
             Measured::Unknown => None,
             Measured::Last(usage) => usage.get(quota).copied(),
@@ -258,7 +258,7 @@ impl QuotaUsage {
     /// Rejects a write that would exceed a quota. Deletes are always allowed. Puts that the user has no permission for are
     /// left out: they are rejected later, and an error here would reveal which keys exist.
     #[seeded_bug(SpaceBug::UnmeasuredIsUnlimited, read_usage(..)? => continue)]
-    pub fn check(
+    pub(crate) fn check(
         &self,
         quotas: &[Quota],
         request: &Request,

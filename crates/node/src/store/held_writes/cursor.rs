@@ -27,7 +27,7 @@ enum RowState {
 }
 
 impl<'a> MergingCursor<'a> {
-    pub fn new(base: Box<dyn Cursor + 'a>, changes: Changes) -> MergingCursor<'a> {
+    pub(crate) fn new(base: Box<dyn Cursor + 'a>, changes: Changes) -> MergingCursor<'a> {
         MergingCursor {
             base,
             row: Default::default(),

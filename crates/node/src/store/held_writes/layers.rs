@@ -11,8 +11,8 @@ use storage::{Batch, ColumnFamily, Cursor, Op, Result, Snapshot, ValueVisitor};
 #[derive(Default)]
 pub(super) struct Changes {
     /// `None` for a deleted key. These are newer than `deleted`.
-    pub rows: BTreeMap<Bytes, Option<Bytes>>,
-    pub deleted: Vec<Range<Bytes>>,
+    pub(crate) rows: BTreeMap<Bytes, Option<Bytes>>,
+    pub(crate) deleted: Vec<Range<Bytes>>,
 }
 
 impl Changes {
@@ -37,13 +37,13 @@ pub(super) struct Layer {
 }
 
 impl Layer {
-    pub fn new(batch: Batch) -> Layer {
+    pub(crate) fn new(batch: Batch) -> Layer {
         let families = Default::default();
         Layer { batch, families }
     }
 
     /// Returns one layer with the effect of several, which come oldest first.
-    pub fn joined<'a>(layers: impl Iterator<Item = &'a Layer>) -> Layer {
+    pub(crate) fn joined<'a>(layers: impl Iterator<Item = &'a Layer>) -> Layer {
         let mut batch = Batch::new();
         for op in layers.flat_map(|layer| layer.batch.ops()) {
             match op.clone() {
@@ -55,7 +55,7 @@ impl Layer {
         Layer::new(batch)
     }
 
-    pub fn batch(&self) -> &Batch {
+    pub(crate) fn batch(&self) -> &Batch {
         &self.batch
     }
 
@@ -81,7 +81,7 @@ impl Layer {
     }
 
     /// Returns the value of a key after this batch, or `None` if the batch does not change it.
-    pub fn get(&self, family: ColumnFamily, key: &[u8]) -> Option<Option<Bytes>> {
+    pub(crate) fn get(&self, family: ColumnFamily, key: &[u8]) -> Option<Option<Bytes>> {
         let changes = self.changes(family);
         let row = changes.rows.get(key).cloned();
         row.or_else(|| covers(&changes.deleted, key).then_some(None))
@@ -89,9 +89,9 @@ impl Layer {
 }
 
 pub(super) struct LayeredSnapshot {
-    pub base: Arc<dyn Snapshot>,
+    pub(crate) base: Arc<dyn Snapshot>,
     /// Oldest first.
-    pub layers: Vec<Arc<Layer>>,
+    pub(crate) layers: Vec<Arc<Layer>>,
 }
 
 impl LayeredSnapshot {

@@ -74,19 +74,19 @@ fn join_run(batches: &mut VecDeque<HeldBatch>) {
 
 impl HeldWrites {
     /// Returns the backend through which all writes to `engine` must go.
-    pub fn wrap(self: &Arc<Self>, engine: Arc<dyn Backend>) -> Arc<dyn Backend> {
+    pub(crate) fn wrap(self: &Arc<Self>, engine: Arc<dyn Backend>) -> Arc<dyn Backend> {
         let held = self.clone();
         Arc::new(HoldingBackend { held, engine })
     }
 
     /// Holds all further writes until `entries` are durable.
     #[seeded_bug(SeededBug::StoreAheadOfLog, return)]
-    pub fn hold(&self, entries: EntryRange) {
+    pub(crate) fn hold(&self, entries: EntryRange) {
         *self.waits_for.lock() = Some(entries);
     }
 
     /// Writes the batches that waited for entries up to `durable`.
-    pub fn release(&self, durable: u64) -> Result<()> {
+    pub(crate) fn release(&self, durable: u64) -> Result<()> {
         let mut waits_for = self.waits_for.lock();
         loop {
             let oldest = self.batches.lock().front().cloned();
@@ -101,7 +101,7 @@ impl HeldWrites {
     }
 
     /// Returns the index up to which the engine has the writes of the entries up to `applied`.
-    pub fn written(&self, applied: u64) -> u64 {
+    pub(crate) fn written(&self, applied: u64) -> u64 {
         let batches = self.batches.lock();
         batches
             .front()
@@ -109,7 +109,7 @@ impl HeldWrites {
     }
 
     /// Returns whether background work must wait. The raft engine limits only the writes of entries.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         let batches = self.batches.lock();
         batches
             .iter()

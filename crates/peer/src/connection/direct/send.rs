@@ -23,7 +23,7 @@ const INLINE_BYTES_MAX: usize = 16 << 10;
 /// A queue of messages with its direct stream.
 #[derive(Default)]
 pub(crate) struct Lane {
-    pub outbox: Outbox,
+    pub(crate) outbox: Outbox,
     /// The socket, while there is one. Messages leave the outbox only under this lock, so they stay in order.
     writer: Mutex<Option<Writer>>,
     /// Whether there is a socket. The raft loop must not wait for the lock.

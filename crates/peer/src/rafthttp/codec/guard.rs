@@ -22,14 +22,14 @@ const CONF_CHANGE: u64 = 1;
 
 /// Field numbers of `InternalRaftRequest`.
 mod field {
-    pub const ID: u32 = 1;
-    pub const V2: u32 = 2;
-    pub const HEADER: u32 = 100;
-    pub const CLUSTER_VERSION: u32 = 1300;
-    pub const MEMBER_ATTRIBUTES: u32 = 1301;
-    pub const DOWNGRADE: u32 = 1302;
+    pub(crate) const ID: u32 = 1;
+    pub(crate) const V2: u32 = 2;
+    pub(crate) const HEADER: u32 = 100;
+    pub(crate) const CLUSTER_VERSION: u32 = 1300;
+    pub(crate) const MEMBER_ATTRIBUTES: u32 = 1301;
+    pub(crate) const DOWNGRADE: u32 = 1302;
     /// Requests that etcd 3.7 and 3.8 can apply, as ranges.
-    pub const REQUESTS: &[std::ops::RangeInclusive<u32>] = &[
+    pub(crate) const REQUESTS: &[std::ops::RangeInclusive<u32>] = &[
         3..=11,
         1000..=1000,
         1011..=1013,

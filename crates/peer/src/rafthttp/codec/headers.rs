@@ -70,7 +70,7 @@ pub fn sign(mut request: Builder, identity: &Identity, to: MemberId, url: &Url) 
 }
 
 /// Adds the headers of responses.
-pub fn sign_response(headers: &mut HeaderMap, identity: &Identity) {
+pub(crate) fn sign_response(headers: &mut HeaderMap, identity: &Identity) {
     for (name, value) in [
         (CLUSTER, identity.cluster.to_string()),
         (VERSION, identity.version.clone()),
@@ -115,7 +115,7 @@ pub fn check(headers: &HeaderMap, identity: &Identity) -> Result<Sender, &'stati
 }
 
 /// Returns whether the sender of a request runs Quorate.
-pub fn is_from_quorate(headers: &HeaderMap) -> bool {
+pub(crate) fn is_from_quorate(headers: &HeaderMap) -> bool {
     headers.get(PROGRAM).is_some_and(|program| program == QUORATE)
 }
 

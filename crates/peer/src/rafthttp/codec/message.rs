@@ -4,18 +4,18 @@ use bytes::Bytes;
 use raft_engine::wire::{Fields, Malformed, Value, put_bytes, put_number};
 
 /// etcd's numbers of message types (`raftpb.MessageType`).
-pub mod kind {
+pub(crate) mod kind {
     #![allow(missing_docs)]
-    pub const PROPOSE: u64 = 2;
-    pub const APPEND: u64 = 3;
-    pub const APPEND_RESPONSE: u64 = 4;
-    pub const SNAPSHOT: u64 = 7;
-    pub const HEARTBEAT: u64 = 8;
-    pub const HEARTBEAT_RESPONSE: u64 = 9;
-    pub const TIMEOUT_NOW: u64 = 14;
-    pub const READ_INDEX: u64 = 15;
-    pub const READ_INDEX_RESPONSE: u64 = 16;
-    pub const PRE_VOTE_RESPONSE: u64 = 18;
+    pub(crate) const PROPOSE: u64 = 2;
+    pub(crate) const APPEND: u64 = 3;
+    pub(crate) const APPEND_RESPONSE: u64 = 4;
+    pub(crate) const SNAPSHOT: u64 = 7;
+    pub(crate) const HEARTBEAT: u64 = 8;
+    pub(crate) const HEARTBEAT_RESPONSE: u64 = 9;
+    pub(crate) const TIMEOUT_NOW: u64 = 14;
+    pub(crate) const READ_INDEX: u64 = 15;
+    pub(crate) const READ_INDEX_RESPONSE: u64 = 16;
+    pub(crate) const PRE_VOTE_RESPONSE: u64 = 18;
 }
 
 /// A raft message. Entries are slices of the encoded message.
@@ -98,7 +98,7 @@ impl Message {
     }
 
     /// Returns whether this is a heartbeat of the connection, which raft must not see.
-    pub fn is_connection_heartbeat(&self) -> bool {
+    pub(crate) fn is_connection_heartbeat(&self) -> bool {
         self.kind == kind::HEARTBEAT && self.from == 0 && self.to == 0
     }
 

@@ -65,7 +65,7 @@ pub fn metadata(message: &Message) -> Result<SnapshotMetadata, Malformed> {
 }
 
 /// Returns the data of a snapshot message.
-pub fn data(message: &Message) -> Result<Bytes, Malformed> {
+pub(crate) fn data(message: &Message) -> Result<Bytes, Malformed> {
     let mut snapshot = Fields::new(message.snapshot.clone());
     while let Some((field, value)) = snapshot.next_field()? {
         if field == 1 {

@@ -17,7 +17,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use raft_engine::wire::{Malformed, put_bytes, put_number};
 
 /// Largest accepted frame in bytes. A leader sends 1 MiB of entries at once, or one larger entry alone.
-pub const FRAME_BYTES_MAX: u64 = 64 << 20;
+pub(crate) const FRAME_BYTES_MAX: u64 = 64 << 20;
 
 /// Largest number of entries in a frame: far above what fits into 1 MiB.
 const ENTRIES_MAX: u64 = 1 << 20;

@@ -21,13 +21,13 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use url::Url;
 
-pub const CLUSTER: ClusterId = ClusterId(0xc1);
+pub(super) const CLUSTER: ClusterId = ClusterId(0xc1);
 
 /// Timeout for every wait; longer than any of them takes, even on a slow machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns an encoded entry.
-pub fn entry(kind: u64, term: u64, index: u64, data: &[u8]) -> Vec<u8> {
+pub(super) fn entry(kind: u64, term: u64, index: u64, data: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     put_number(&mut out, 1, kind);
     put_number(&mut out, 2, term);
@@ -37,7 +37,7 @@ pub fn entry(kind: u64, term: u64, index: u64, data: &[u8]) -> Vec<u8> {
 }
 
 /// Returns an encoded request with an ID, which does nothing.
-pub fn request(id: u64) -> Vec<u8> {
+pub(super) fn request(id: u64) -> Vec<u8> {
     let mut header = Vec::new();
     put_number(&mut header, 1, id);
     let mut out = Vec::new();
@@ -47,7 +47,7 @@ pub fn request(id: u64) -> Vec<u8> {
 }
 
 /// Returns a raft message with the fields that are not 0.
-pub fn message(fields: &[(u32, u64)], entries: &[Vec<u8>]) -> Message {
+pub(super) fn message(fields: &[(u32, u64)], entries: &[Vec<u8>]) -> Message {
     let mut out = Vec::new();
     for (field, value) in fields.iter().filter(|(_, value)| *value != 0) {
         put_number(&mut out, *field, *value);
@@ -59,7 +59,7 @@ pub fn message(fields: &[(u32, u64)], entries: &[Vec<u8>]) -> Message {
 }
 
 /// Returns an append of one request after `index`.
-pub fn append(from: MemberId, to: MemberId, term: u64, index: u64) -> Bytes {
+pub(super) fn append(from: MemberId, to: MemberId, term: u64, index: u64) -> Bytes {
     let log_term = if index == 0 { 0 } else { term };
     let fields = [
         (1, 3),
@@ -75,14 +75,14 @@ pub fn append(from: MemberId, to: MemberId, term: u64, index: u64) -> Bytes {
 }
 
 /// Returns a heartbeat with a committed index.
-pub fn heartbeat(from: MemberId, to: MemberId, commit: u64) -> Bytes {
+pub(super) fn heartbeat(from: MemberId, to: MemberId, commit: u64) -> Bytes {
     let fields = [(1, 8), (2, to.0), (3, from.0), (4, 5), (8, commit)];
     message(&fields, &[]).encoded().clone()
 }
 
 /// Everything passed to raft so far.
 #[derive(Clone, Debug, Default)]
-pub struct Received {
+pub(super) struct Received {
     pub messages: Vec<Message>,
     pub snapshots: Vec<(Message, PathBuf)>,
     pub unreachable: usize,
@@ -91,14 +91,14 @@ pub struct Received {
 }
 
 #[derive(Default)]
-pub struct FakeRaft {
+pub(super) struct FakeRaft {
     received: watch::Sender<Received>,
     pub removed: Mutex<HashSet<MemberId>>,
 }
 
 impl FakeRaft {
     /// Waits until the received data fulfil a condition.
-    pub async fn until(&self, what: &str, condition: impl FnMut(&Received) -> bool) -> Received {
+    pub(super) async fn until(&self, what: &str, condition: impl FnMut(&Received) -> bool) -> Received {
         let mut received = self.received.subscribe();
         match tokio::time::timeout(TIMEOUT, received.wait_for(condition)).await {
             Ok(received) => received.expect("the sender lives").clone(),
@@ -152,7 +152,7 @@ impl Inbox for FakeRaft {
 }
 
 /// Conversion that only copies. The database begins with its index and term.
-pub struct FakeDatabases {
+pub(super) struct FakeDatabases {
     pub bytes: usize,
 }
 
@@ -187,7 +187,7 @@ impl Databases for FakeDatabases {
 }
 
 /// Connector of a member whose firewall blocks all outgoing connections.
-pub struct FailingConnector;
+pub(super) struct FailingConnector;
 
 impl Connector for FailingConnector {
     fn connect(&self, _: Url) -> BoxFuture<'static, io::Result<BoxIo>> {
@@ -196,7 +196,7 @@ impl Connector for FailingConnector {
 }
 
 /// Member that listens on a free port.
-pub struct Node {
+pub(super) struct Node {
     pub id: MemberId,
     pub url: String,
     pub peers: Peers,
@@ -208,12 +208,12 @@ pub struct Node {
 
 impl Node {
     /// Starts a member that counts as etcd.
-    pub async fn start(id: u64) -> Self {
+    pub(super) async fn start(id: u64) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
         Self::start_with(id, listener, Arc::new(Plain), false)
     }
 
-    pub fn start_with(
+    pub(super) fn start_with(
         id: u64,
         listener: TcpListener,
         connector: Arc<dyn Connector>,
@@ -223,7 +223,7 @@ impl Node {
     }
 
     /// Starts a member that counts as etcd, and passes requests to `node`.
-    pub async fn serve(node: &node::Handle) -> Self {
+    pub(super) async fn serve(node: &node::Handle) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
         Self::new(node.member_id().0, listener, Arc::new(Plain), false, node.weak())
     }
@@ -293,22 +293,22 @@ impl Node {
         }
     }
 
-    pub fn add_peer(&self, peer: &Node) {
+    pub(super) fn add_peer(&self, peer: &Node) {
         self.peers.add(peer.id, vec![peer.url.clone()]);
     }
 
-    pub fn send(&self, to: &Node, message: Bytes) {
+    pub(super) fn send(&self, to: &Node, message: Bytes) {
         raft_engine::Transport::send(&self.peers, to.id.0, vec![message]);
     }
 
     /// Waits for a connection to the other node.
-    pub async fn connected(&self, to: &Node) {
+    pub(super) async fn connected(&self, to: &Node) {
         eventually(|| self.peers.connected_for(to.id).is_some()).await;
     }
 }
 
 /// Waits for a condition.
-pub async fn eventually(condition: impl Fn() -> bool) {
+pub(super) async fn eventually(condition: impl Fn() -> bool) {
     let fulfilled = async {
         while !condition() {
             tokio::time::sleep(Duration::from_millis(2)).await;
@@ -326,12 +326,12 @@ impl Drop for Node {
 }
 
 /// Starts two members that are connected and regard each other as etcd.
-pub async fn pair() -> (Node, Node) {
+pub(super) async fn pair() -> (Node, Node) {
     connect(Node::start(1).await, Node::start(2).await).await
 }
 
 /// Connects two members.
-pub async fn connect(a: Node, b: Node) -> (Node, Node) {
+pub(super) async fn connect(a: Node, b: Node) -> (Node, Node) {
     a.add_peer(&b);
     b.add_peer(&a);
     a.connected(&b).await;
@@ -340,13 +340,13 @@ pub async fn connect(a: Node, b: Node) -> (Node, Node) {
 }
 
 /// The node of a cluster with one member.
-pub struct Leader {
+pub(super) struct Leader {
     pub node: node::Handle,
     _dir: TempDir,
 }
 
 impl Leader {
-    pub async fn start(id: u64) -> Leader {
+    pub(super) async fn start(id: u64) -> Leader {
         let dir = tempfile::tempdir().expect("tempdir");
         let bootstrap = node::Bootstrap::New {
             member: MemberId(id),
@@ -368,7 +368,7 @@ impl Leader {
     }
 
     /// Grants a lease whose TTL is 100 times its ID.
-    pub async fn grant(&self, id: i64) {
+    pub(super) async fn grant(&self, id: i64) {
         let request = model::pb::etcdserverpb::LeaseGrantRequest { id, ttl: id * 100 };
         self.node
             .leases()
@@ -378,7 +378,7 @@ impl Leader {
     }
 
     /// Adds a learner that never starts.
-    pub async fn add_learner(&self) -> MemberId {
+    pub(super) async fn add_learner(&self) -> MemberId {
         let (urls, root) = (vec!["http://b:2380".to_owned()], self.node.root());
         let added = self
             .node
@@ -390,7 +390,7 @@ impl Leader {
     }
 
     /// Acknowledges the whole log in the name of a learner.
-    pub async fn pretend_caught_up(&self, learner: MemberId) {
+    pub(super) async fn pretend_caught_up(&self, learner: MemberId) {
         const APPEND_RESPONSE: u64 = 4;
         let (node, index) = (&self.node, self.node.applied().0);
         let fields = [

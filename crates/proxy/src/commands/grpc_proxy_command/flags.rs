@@ -4,6 +4,8 @@ use config::arguments::start_command;
 use std::fmt::Write;
 
 config::flags! {
+    pub(crate) struct Values;
+
     "Addresses" {
         "endpoints" List, "URLS", "127.0.0.1:2379" => Full, "Client URLs of the members";
         "listen-addr" Text, "HOST:PORT", "127.0.0.1:23790" => Full, "Address to listen on";
@@ -65,7 +67,7 @@ config::flags! {
 }
 
 /// Parses the arguments; returns `None` if help is requested.
-pub fn parse(args: impl IntoIterator<Item = String>) -> Result<Option<Values>, String> {
+pub(crate) fn parse(args: impl IntoIterator<Item = String>) -> Result<Option<Values>, String> {
     let given = start_command("grpc-proxy", FLAGS, args)?;
     let namespace = given.as_ref().and_then(|given| given.get("namespace"));
     if namespace.is_some_and(String::is_empty) {
@@ -78,7 +80,7 @@ pub fn parse(args: impl IntoIterator<Item = String>) -> Result<Option<Values>, S
 }
 
 /// Returns the help text.
-pub fn help() -> String {
+pub(crate) fn help() -> String {
     let mut text = "\
 Reduce the load on a cluster by coalescing watches and caching serializable reads.
 

@@ -31,7 +31,7 @@ const SILENT_TIMEOUTS: u64 = 4;
 const AFTER_RESTORE: (u64, u64) = (2, 0);
 
 #[derive(Default)]
-pub struct LostTail {
+pub(crate) struct LostTail {
     loss: Option<Loss>,
     /// The encoded configuration change that records the loss, once the entries are given up.
     record: Option<Bytes>,
@@ -78,7 +78,7 @@ impl Loss {
 impl LostTail {
     /// Sets the term and the index up to which the log has lost synced entries, and whether the store was restored.
     #[seeded_bug(EngineBug::VoteWithLostTail, last.filter(..) => None)]
-    pub fn set(&mut self, raft: &RaftNode, last: Option<(u64, u64)>, is_restored: bool) {
+    pub(crate) fn set(&mut self, raft: &RaftNode, last: Option<(u64, u64)>, is_restored: bool) {
         let cut = last.filter(|last| *last > raft.last_entry()).map(|last| Loss {
             last,
             reports: Some(BTreeMap::new()),
@@ -91,12 +91,12 @@ impl LostTail {
     }
 
     /// Gives the lost entries up with this record of the loss, or takes that back with `None`.
-    pub fn give_up(&mut self, record: Option<Bytes>) {
+    pub(crate) fn give_up(&mut self, record: Option<Bytes>) {
         self.record = record;
     }
 
     /// Returns the end that the log must reach before this member may campaign.
-    pub fn end(&self, raft: &RaftNode) -> Option<(u64, u64)> {
+    pub(crate) fn end(&self, raft: &RaftNode) -> Option<(u64, u64)> {
         let loss = self.loss.as_ref()?;
         let best = self.record.as_ref().and_then(|_| loss.best_log(raft));
         let end = best.map_or(loss.last, |best| best.min(loss.last));
@@ -104,7 +104,7 @@ impl LostTail {
     }
 
     /// Notes the end of the sender's log if the message requests a vote, and the record of a loss if it grants one.
-    pub fn read(&mut self, raft: &RaftNode, message: &Message) {
+    pub(crate) fn read(&mut self, raft: &RaftNode, message: &Message) {
         match message.get_msg_type() {
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote if raft.is_voter(message.from) => {
                 if let Some(reports) = self.loss.as_mut().and_then(|loss| loss.reports.as_mut()) {
@@ -123,7 +123,7 @@ impl LostTail {
     }
 
     /// Returns whether a message requests a vote for a candidate that lacks the lost entries.
-    pub fn rejects_candidate(&self, raft: &RaftNode, request: &Message) -> bool {
+    pub(crate) fn rejects_candidate(&self, raft: &RaftNode, request: &Message) -> bool {
         matches!(
             request.get_msg_type(),
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote
@@ -134,7 +134,7 @@ impl LostTail {
 
     /// Passes a request for a vote to raft, and adds the record of the loss to the response if the candidate needs it.
     #[seeded_bug(LogLossBug::VoteWithoutRecord, return raft.step(request))]
-    pub fn step_vote_request(&self, raft: &mut RaftNode, request: Message) {
+    pub(crate) fn step_vote_request(&self, raft: &mut RaftNode, request: Message) {
         let record = self.record_for((request.log_term, request.index));
         let record = record.filter(|record| record.len() <= CONTEXT_BYTES_MAX);
         let earlier = raft.outbox().len();
@@ -148,7 +148,7 @@ impl LostTail {
 
     /// Begins the term of a new leader with the record of a loss, if it has won only because that was given up.
     #[seeded_bug(LogLossBug::LossNotRecorded, return)]
-    pub fn elected(&mut self, raft: &mut RaftNode) {
+    pub(crate) fn elected(&mut self, raft: &mut RaftNode) {
         let from_vote = self.from_vote.take().filter(|(term, _)| *term == raft.term());
         let own = raft.entry_before_term().and_then(|last| self.record_for(last));
         if let Some(record) = own.cloned().or(from_vote.map(|(_, record)| record)) {
@@ -166,7 +166,7 @@ impl LostTail {
     ///
     /// The leader relies on earlier acknowledgements. After a loss, the entry may be missing, or be one that the lost
     /// records had replaced. An entry of the leader's term proves the whole log before it. Appends bring all other commits.
-    pub fn check_commit(&mut self, raft: &RaftNode, heartbeat: &mut Message) {
+    pub(crate) fn check_commit(&mut self, raft: &RaftNode, heartbeat: &mut Message) {
         if heartbeat.commit > raft.last_index() {
             self.missing = Some(std::mem::take(&mut heartbeat.commit));
         } else if heartbeat.commit > raft.committed() && !raft.has_entry(heartbeat.commit, heartbeat.term) {
@@ -174,7 +174,7 @@ impl LostTail {
         }
     }
 
-    pub fn tick(&mut self, raft: &mut RaftNode) {
+    pub(crate) fn tick(&mut self, raft: &mut RaftNode) {
         let (end, is_due) = (self.end(raft), raft.now().is_multiple_of(REMINDER_TICKS));
         let last_index = raft.last_index();
         if is_due && let Some(commit) = self.missing.take().filter(|commit| *commit > last_index) {

@@ -1,6 +1,6 @@
 //! Elections and leadership transfers.
 
-pub mod lost_tail;
-pub mod role;
-pub mod suspicion;
-pub mod transfer;
+pub(crate) mod lost_tail;
+pub(super) mod role;
+pub(crate) mod suspicion;
+pub(super) mod transfer;

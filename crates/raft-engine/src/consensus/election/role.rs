@@ -6,7 +6,7 @@ use crate::consensus::options::CoreOptions;
 use crate::consensus::raft_node::RaftNode;
 use crate::{LeaderChange, Role};
 
-pub struct RoleTracker {
+pub(crate) struct RoleTracker {
     /// Role, term and leader as last reported.
     last: LeaderChange,
     /// The `raft` crate draws a new timeout on every reset, from a generator that cannot be seeded. This one replaces it.
@@ -17,7 +17,7 @@ pub struct RoleTracker {
 }
 
 impl RoleTracker {
-    pub fn new(options: &CoreOptions, raft: &mut RaftNode) -> Self {
+    pub(crate) fn new(options: &CoreOptions, raft: &mut RaftNode) -> Self {
         let mut tracker = Self {
             last: current(raft),
             // Members that start at the same instant need different timeouts. The seed must not contain the ID too,
@@ -32,7 +32,7 @@ impl RoleTracker {
     }
 
     /// Returns role, term and leader before and after a change. Call whenever raft may have reset its timers.
-    pub fn update(&mut self, raft: &mut RaftNode) -> Option<(LeaderChange, LeaderChange)> {
+    pub(crate) fn update(&mut self, raft: &mut RaftNode) -> Option<(LeaderChange, LeaderChange)> {
         let now = current(raft);
         let before = std::mem::replace(&mut self.last, now);
         if (now.term, now.role) != (before.term, before.role) {
@@ -47,12 +47,12 @@ impl RoleTracker {
         self.election_timeout = (raft.election_ticks() + self.random.below(raft.election_ticks())) as usize;
     }
 
-    pub fn wants_to_lead_alone(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn wants_to_lead_alone(&self, raft: &RaftNode) -> bool {
         self.campaigns_alone && !raft.is_leader() && raft.has_single_voter()
     }
 
     /// Returns whether this member is the only voter, and has applied every change that could add another.
-    pub fn can_lead_alone(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn can_lead_alone(&self, raft: &RaftNode) -> bool {
         self.wants_to_lead_alone(raft)
             && raft.role() == Role::Follower
             && raft.is_promotable()

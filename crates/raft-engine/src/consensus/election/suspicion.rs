@@ -32,12 +32,12 @@ const TIMEOUTS_MAX: u64 = 2;
 /// Term and index of a candidate's last entry, and its ID. The greatest is the best.
 type Rank = ((u64, u64), Reverse<u64>);
 
-pub struct Suspicion {
+pub(crate) struct Suspicion {
     /// Without PreVote, a wrong suspicion would depose the leader.
     has_pre_vote: bool,
     current: Option<Attempt>,
     /// Whether this member leaves the first chance to the other voters.
-    pub defers: bool,
+    pub(crate) defers: bool,
     /// Tick by which their timeouts have ended.
     deferred_until: u64,
 }
@@ -53,7 +53,7 @@ struct Attempt {
 }
 
 impl Suspicion {
-    pub fn new(has_pre_vote: bool) -> Self {
+    pub(crate) fn new(has_pre_vote: bool) -> Self {
         let current = None;
         Self {
             has_pre_vote,
@@ -65,7 +65,7 @@ impl Suspicion {
 
     /// Forgets the leader if it is member `id`. A voter also prepares an election.
     #[seeded_bug(LearnerBug::KeepsLeader, if !raft.is_promotable() { return })]
-    pub fn suspect(&mut self, raft: &mut RaftNode, id: u64) {
+    pub(crate) fn suspect(&mut self, raft: &mut RaftNode, id: u64) {
         let follows_it = raft.role() == Role::Follower && raft.leader() == id && id != 0;
         if follows_it && !raft.is_promotable() {
             // Raft lets only voters time out, so a learner that is cut off would name its leader for ever.
@@ -85,12 +85,12 @@ impl Suspicion {
     }
 
     /// Returns whether the end of the election timeout must not start an election yet.
-    pub fn is_deferring(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn is_deferring(&self, raft: &RaftNode) -> bool {
         raft.now() < self.deferred_until
     }
 
     /// Call before raft's own tick.
-    pub fn tick(&mut self, raft: &RaftNode) {
+    pub(crate) fn tick(&mut self, raft: &RaftNode) {
         let age = |attempt: &Attempt| raft.now() - attempt.since;
         self.current
             .take_if(|attempt| age(attempt) >= TIMEOUTS_MAX * raft.election_ticks());
@@ -103,19 +103,19 @@ impl Suspicion {
     }
 
     /// Ends the suspicion if a leader is known or an election has begun.
-    pub fn leader_changed(&mut self, raft: &RaftNode) {
+    pub(crate) fn leader_changed(&mut self, raft: &RaftNode) {
         self.current
             .take_if(|attempt| attempt.term != raft.term() || raft.leader() != 0);
     }
 
-    pub fn wants_pre_votes(&self) -> bool {
+    pub(crate) fn wants_pre_votes(&self) -> bool {
         self.current
             .as_ref()
             .is_some_and(|attempt| attempt.wants_pre_votes)
     }
 
     /// Requests pre-votes. The log must be durable.
-    pub fn campaign(&mut self, raft: &mut RaftNode) {
+    pub(crate) fn campaign(&mut self, raft: &mut RaftNode) {
         if let Some(attempt) = self.current.as_mut().filter(|_| raft.is_promotable()) {
             attempt.wants_pre_votes = false;
             raft.request_pre_votes();
@@ -123,7 +123,7 @@ impl Suspicion {
     }
 
     /// Returns whether a request for a pre-vote is from a candidate that must give way to a better one.
-    pub fn ignores_candidate(&mut self, raft: &mut RaftNode, request: &Message) -> bool {
+    pub(crate) fn ignores_candidate(&mut self, raft: &mut RaftNode, request: &Message) -> bool {
         let Some(attempt) = &mut self.current else {
             return false;
         };

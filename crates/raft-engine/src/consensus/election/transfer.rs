@@ -6,7 +6,7 @@ use crate::consensus::raft_node::RaftNode;
 
 /// The transfer whose caller waits for the outcome.
 #[derive(Default)]
-pub struct Transfer(Option<Request>);
+pub(crate) struct Transfer(Option<Request>);
 
 struct Request {
     to: u64,
@@ -16,7 +16,7 @@ struct Request {
 
 impl Transfer {
     /// Returns whether a transfer has started. Otherwise its outcome is in the effects.
-    pub fn start(&mut self, raft: &mut RaftNode, to: u64, number: u64, effects: &mut Effects) -> bool {
+    pub(crate) fn start(&mut self, raft: &mut RaftNode, to: u64, number: u64, effects: &mut Effects) -> bool {
         let outcome = if !raft.is_leader() {
             Err(TransferError::NotLeader)
         } else if to == raft.id() {
@@ -40,7 +40,7 @@ impl Transfer {
         false
     }
 
-    pub fn leader_changed(&mut self, raft: &RaftNode, effects: &mut Effects) {
+    pub(crate) fn leader_changed(&mut self, raft: &RaftNode, effects: &mut Effects) {
         if self.0.as_ref().is_some_and(|request| request.to == raft.leader()) {
             self.finish(Ok(()), effects);
         } else if ![0, raft.id()].contains(&raft.leader()) {
@@ -48,7 +48,7 @@ impl Transfer {
         }
     }
 
-    pub fn tick(&mut self, raft: &mut RaftNode, effects: &mut Effects) {
+    pub(crate) fn tick(&mut self, raft: &mut RaftNode, effects: &mut Effects) {
         if self.0.as_ref().is_some_and(|request| request.until <= raft.now()) {
             raft.abort_transfer();
             self.finish(Err(TransferError::TimedOut), effects);
@@ -64,7 +64,7 @@ impl Transfer {
 
 /// Steps down because this member is no longer a voter. Raft 0.7 would let it remain leader, and then panic because its
 /// own progress is missing.
-pub fn resign(raft: &mut RaftNode, successor: Option<u64>) {
+pub(crate) fn resign(raft: &mut RaftNode, successor: Option<u64>) {
     if let Some(to) = successor {
         raft.send_timeout_now(to);
     }

@@ -25,7 +25,7 @@ const REPORT_TICKS: u64 = 3;
 const SAMPLES_MAX: usize = 1024;
 
 #[derive(Default)]
-pub struct ApplyLag {
+pub(crate) struct ApplyLag {
     /// Ticks, with the index that could have been applied then. None of them is applied yet.
     samples: VecDeque<(u64, u64)>,
     progress_tick: u64,
@@ -34,21 +34,21 @@ pub struct ApplyLag {
 }
 
 impl ApplyLag {
-    pub fn applied(&mut self, index: u64, now: u64) {
+    pub(crate) fn applied(&mut self, index: u64, now: u64) {
         self.progress_tick = now;
         while self.samples.front().is_some_and(|(_, sample)| *sample <= index) {
             self.samples.pop_front();
         }
     }
 
-    pub fn read_report(&mut self, response: &Message, now: u64) {
+    pub(crate) fn read_report(&mut self, response: &Message, now: u64) {
         match response.reject_hint & LAGS {
             0 => self.followers.remove(&response.from),
             _ => self.followers.insert(response.from, now),
         };
     }
 
-    pub fn tick(&mut self, now: u64, handed_out: u64, applied: u64) {
+    pub(crate) fn tick(&mut self, now: u64, handed_out: u64, applied: u64) {
         let sampled = self.samples.back().map_or(applied, |(_, index)| *index);
         if handed_out > sampled && self.samples.len() < SAMPLES_MAX {
             self.samples.push_back((now, handed_out));
@@ -57,22 +57,22 @@ impl ApplyLag {
     }
 
     /// Returns the ticks for which the oldest committed entry has waited for the state machine.
-    pub fn delay(&self, now: u64) -> u64 {
+    pub(crate) fn delay(&self, now: u64) -> u64 {
         self.samples.front().map_or(0, |(tick, _)| now - tick)
     }
 
-    pub fn lags(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn lags(&self, raft: &RaftNode) -> bool {
         self.delay(raft.now()) >= LAG_TICKS && raft.now() - self.progress_tick < raft.election_ticks()
     }
 
-    pub fn add_report(&self, raft: &RaftNode, response: &mut Message) {
+    pub(crate) fn add_report(&self, raft: &RaftNode, response: &mut Message) {
         if self.lags(raft) {
             response.reject_hint = LAGS;
         }
     }
 
     /// Returns whether a leader must let proposals wait.
-    pub fn holds_proposals(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn holds_proposals(&self, raft: &RaftNode) -> bool {
         self.lags(raft)
             || (!self.followers.is_empty() && raft.holds_for_majority(|id| self.followers.contains_key(id)))
     }

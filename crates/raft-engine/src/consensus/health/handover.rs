@@ -42,38 +42,38 @@ const COOLDOWN_PERIODS: u64 = 6;
 
 /// State of the leader at a tick.
 pub(super) struct Leader<'a> {
-    pub log: &'a Speed,
-    pub store: &'a Speed,
-    pub is_log_stalled: bool,
+    pub(crate) log: &'a Speed,
+    pub(crate) store: &'a Speed,
+    pub(crate) is_log_stalled: bool,
     /// The state machine is busy with a checkpoint, which would take as long on a successor.
-    pub makes_checkpoint: bool,
+    pub(crate) makes_checkpoint: bool,
     /// The other voters can elect a successor without this member's vote.
-    pub others_are_quorum: bool,
+    pub(crate) others_are_quorum: bool,
     /// `None` if it was made leader on request.
-    pub priority: Option<u16>,
+    pub(crate) priority: Option<u16>,
     /// Automatic handovers are off. A leader whose disk hangs still leaves, because it would stop the whole cluster.
-    pub leaves_only_if_stalled: bool,
+    pub(crate) leaves_only_if_stalled: bool,
 }
 
 /// A voter that responds and has caught up.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Candidate {
-    pub id: u64,
+    pub(crate) id: u64,
     /// Expected duration of its syncs and applies.
-    pub delay_ms: u64,
-    pub priority: u16,
+    pub(crate) delay_ms: u64,
+    pub(crate) priority: u16,
     /// Whether it has reported its delay. Otherwise that is a lower bound, from its acknowledgements.
-    pub reports: bool,
+    pub(crate) reports: bool,
     /// It has handed over for its disks lately.
-    pub in_cooldown: bool,
+    pub(crate) in_cooldown: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Handover {
-    pub to: u64,
-    pub reason: HandoverReason,
-    pub own_ms: u64,
-    pub successor_ms: u64,
+    pub(crate) to: u64,
+    pub(crate) reason: HandoverReason,
+    pub(crate) own_ms: u64,
+    pub(crate) successor_ms: u64,
 }
 
 /// Recent handovers of this member.
@@ -120,19 +120,19 @@ fn accumulate(time_ms: &mut u64, holds: bool, tick_ms: u64, max_ms: u64) {
 
 impl HandoverPolicy {
     /// Forgets the observations of an earlier term.
-    pub fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.faster_ms = 0;
         self.preferred_ms.clear();
         self.failed = None;
     }
 
     /// Returns whether this member has handed over for its disks lately.
-    pub fn in_cooldown(&self, now_ms: u64) -> bool {
+    pub(crate) fn in_cooldown(&self, now_ms: u64) -> bool {
         self.for_disks.is_within(COOLDOWN_PERIODS, now_ms)
     }
 
     /// Returns the candidate that is most fit to lead.
-    pub fn best<'a>(&self, candidates: impl Iterator<Item = &'a Candidate>) -> Option<&'a Candidate> {
+    pub(crate) fn best<'a>(&self, candidates: impl Iterator<Item = &'a Candidate>) -> Option<&'a Candidate> {
         candidates.max_by_key(|candidate| {
             let is_fast = candidate.delay_ms < SLOW_MS;
             let is_reliable = (self.failed != Some(candidate.id), is_fast, !candidate.in_cooldown);
@@ -142,7 +142,12 @@ impl HandoverPolicy {
     }
 
     /// Call once per tick while this member leads and no transfer is under way.
-    pub fn tick(&mut self, time: Time, leader: &Leader<'_>, candidates: &[Candidate]) -> Option<Handover> {
+    pub(crate) fn tick(
+        &mut self,
+        time: Time,
+        leader: &Leader<'_>,
+        candidates: &[Candidate],
+    ) -> Option<Handover> {
         let handover = self
             .for_disks(time, leader, candidates)
             .or_else(|| self.for_priority(time, leader, candidates))?;
@@ -263,9 +268,9 @@ impl HandoverPolicy {
 /// The time of a tick, and the settings that are measured in ticks.
 #[derive(Clone, Copy)]
 pub(super) struct Time {
-    pub now_ms: u64,
-    pub tick_ms: u64,
-    pub election_ms: u64,
+    pub(crate) now_ms: u64,
+    pub(crate) tick_ms: u64,
+    pub(crate) election_ms: u64,
 }
 
 #[cfg(test)]

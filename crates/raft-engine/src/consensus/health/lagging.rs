@@ -18,7 +18,7 @@ pub(super) enum LeaderHealth {
 
 #[derive(Default)]
 pub(super) struct LagDetector {
-    pub is_lagging: bool,
+    pub(crate) is_lagging: bool,
     /// For how long the leader has been healthy, or has not reported.
     leader_healthy_ms: u64,
     /// For how long there has been no reason to send clients away.
@@ -29,7 +29,7 @@ pub(super) struct LagDetector {
 
 impl LagDetector {
     /// Call once per tick, with the age of the oldest entry that waits for the log or the state machine.
-    pub fn tick(&mut self, time: Time, delay_ms: u64, leader: LeaderHealth) {
+    pub(crate) fn tick(&mut self, time: Time, delay_ms: u64, leader: LeaderHealth) {
         let count = |holds: bool, so_far: u64| if holds { so_far + time.tick_ms } else { 0 };
         let timeout = time.election_ms;
         self.leader_healthy_ms = count(leader != LeaderHealth::Unhealthy, self.leader_healthy_ms);
@@ -51,7 +51,7 @@ impl LagDetector {
     }
 
     /// Ends a lag, because this member leads.
-    pub fn leads(&mut self) {
+    pub(crate) fn leads(&mut self) {
         self.is_lagging = false;
         self.has_kept_up = true;
     }

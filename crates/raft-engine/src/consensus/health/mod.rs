@@ -1,8 +1,8 @@
 //! The speed of the members' disks and state machines, and what follows from it.
 
-pub mod apply_lag;
+pub(super) mod apply_lag;
 mod handover;
 mod lagging;
-pub mod monitor;
+pub(crate) mod monitor;
 mod reports;
-pub mod speed;
+pub(crate) mod speed;

@@ -30,16 +30,16 @@ const DRAIN_TICKS: u64 = 2;
 /// Duration of a sync from which a follower applies entries without waiting for it.
 const SLOW_SYNC_MS: u64 = 10;
 
-pub struct HealthMonitor {
-    pub apply_lag: ApplyLag,
-    pub is_disk_stalled: bool,
+pub(crate) struct HealthMonitor {
+    pub(crate) apply_lag: ApplyLag,
+    pub(crate) is_disk_stalled: bool,
     tick_ms: u64,
     priority: u16,
     log: Speed,
     store: Speed,
     policy: HandoverPolicy,
     /// Whether a leader may hand over for a priority or a slow disk.
-    pub may_hand_over: bool,
+    pub(crate) may_hand_over: bool,
     detector: LagDetector,
     /// This member's report as a follower and as a leader, as of the last tick.
     report: Report,
@@ -50,7 +50,7 @@ pub struct HealthMonitor {
     /// The handover that waits for the last commit, and the tick at which it was decided.
     draining: Option<(u64, u64)>,
     /// The handover or transfer that the caller has not been told.
-    pub started: Option<Notice>,
+    pub(crate) started: Option<Notice>,
     /// This member has handed over for a stall that still lasts.
     leaves_stalled: bool,
     /// Ticks for which this member has been unable to serve because of its log.
@@ -105,7 +105,7 @@ impl Default for HealthMonitor {
 
 impl HealthMonitor {
     /// Forgets what belongs to the last term or role.
-    pub fn role_changed(&mut self) {
+    pub(crate) fn role_changed(&mut self) {
         self.policy.reset();
         self.observations = Observations::default();
         self.draining = None;
@@ -113,28 +113,28 @@ impl HealthMonitor {
     }
 
     /// Records a transfer that a caller has requested. It replaces a handover.
-    pub fn transfer_requested(&mut self) {
+    pub(crate) fn transfer_requested(&mut self) {
         self.draining = None;
         self.started = Some(Notice::Transfer);
         self.report.transferred_on_request = true;
     }
 
     /// Returns whether a leader must let proposals wait: for a handover, or for state machines that lag.
-    pub fn holds_proposals(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn holds_proposals(&self, raft: &RaftNode) -> bool {
         self.draining.is_some() || self.apply_lag.holds_proposals(raft)
     }
 
-    pub fn reported_down(&mut self, raft: &RaftNode, id: u64) {
+    pub(crate) fn reported_down(&mut self, raft: &RaftNode, id: u64) {
         if raft.is_voter(id) {
             self.down.insert(id, raft.now());
         }
     }
 
-    pub fn heard_from(&mut self, id: u64) {
+    pub(crate) fn heard_from(&mut self, id: u64) {
         self.down.remove(&id);
     }
 
-    pub fn is_lagging(&self) -> bool {
+    pub(crate) fn is_lagging(&self) -> bool {
         self.detector.is_lagging
     }
 
@@ -149,7 +149,7 @@ impl HealthMonitor {
     }
 
     /// Returns the voter with the longest matching log, preferring active and fast ones, and whether it is active.
-    pub fn best_successor(&self, raft: &RaftNode) -> Option<(u64, bool)> {
+    pub(crate) fn best_successor(&self, raft: &RaftNode) -> Option<(u64, bool)> {
         let others = raft
             .peers()
             .filter(|(id, _)| raft.is_leader() && *id != raft.id() && raft.is_voter(*id));
@@ -159,23 +159,23 @@ impl HealthMonitor {
     }
 
     /// Sets the length of a tick, in which measured durations are compared with timeouts.
-    pub fn set_tick_length(&mut self, length: Duration) {
+    pub(crate) fn set_tick_length(&mut self, length: Duration) {
         self.tick_ms = (length.as_millis() as u64).max(1);
     }
 
-    pub fn whole_ticks(&self, time: Duration) -> u64 {
+    pub(crate) fn whole_ticks(&self, time: Duration) -> u64 {
         time.as_millis() as u64 / self.tick_ms
     }
 
     /// Records what the log writer and the applier have done. Call before each tick.
-    pub fn observe(&mut self, raft: &RaftNode, priority: u16, log: Activity, store: Activity) {
+    pub(crate) fn observe(&mut self, raft: &RaftNode, priority: u16, log: Activity, store: Activity) {
         let now_ms = self.time(raft).now_ms;
         self.priority = priority;
         self.log.observe(now_ms, log);
         self.store.observe(now_ms, store);
     }
 
-    pub fn summary(&self, raft: &RaftNode) -> Health {
+    pub(crate) fn summary(&self, raft: &RaftNode) -> Health {
         let time = |speed: &Speed| Duration::from_millis(speed.typical_ms().max(speed.running_ms()));
         Health {
             sync_time: time(&self.log),
@@ -201,11 +201,11 @@ impl HealthMonitor {
         }
     }
 
-    pub fn has_slow_log(&self) -> bool {
+    pub(crate) fn has_slow_log(&self) -> bool {
         self.log.worst_ms() >= SLOW_SYNC_MS
     }
 
-    pub fn is_store_stalled(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn is_store_stalled(&self, raft: &RaftNode) -> bool {
         self.store.running_ms() >= 2 * self.time(raft).election_ms
     }
 
@@ -214,13 +214,13 @@ impl HealthMonitor {
     }
 
     /// Returns whether the callers of this member's proposals would get no result.
-    pub fn cannot_respond(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn cannot_respond(&self, raft: &RaftNode) -> bool {
         let waits_for_log = self.is_disk_stalled && self.log_wait_ticks > REPORT_TICKS;
         (self.is_lagging() || self.leaves_stalled) && (waits_for_log || self.is_store_stalled(raft))
     }
 
     /// Adds this member's report to a heartbeat or its response.
-    pub fn add_report(&self, raft: &RaftNode, writes: &Writes, message: &mut Message) {
+    pub(crate) fn add_report(&self, raft: &RaftNode, writes: &Writes, message: &mut Message) {
         match message.get_msg_type() {
             MessageType::MsgHeartbeat => {
                 let needs = u64::from(self.needed.contains(&message.to)) * reports::NEEDS_RECEIVER;
@@ -240,7 +240,7 @@ impl HealthMonitor {
         }
     }
 
-    pub fn read_leader_report(&mut self, raft: &RaftNode, heartbeat: &Message) {
+    pub(crate) fn read_leader_report(&mut self, raft: &RaftNode, heartbeat: &Message) {
         if heartbeat.term >= raft.term() {
             self.leader_report = (reports::decode_leader(heartbeat.reject_hint), raft.now());
             if heartbeat.reject_hint & reports::NEEDS_RECEIVER != 0 {
@@ -253,7 +253,7 @@ impl HealthMonitor {
     }
 
     /// Ends the request to lead if its sender falls silent. etcd also hands over when it stops, and can be back within a second.
-    pub fn forget_stopped_predecessor(&mut self, raft: &RaftNode) {
+    pub(crate) fn forget_stopped_predecessor(&mut self, raft: &RaftNode) {
         let is_silent = |id: u64| {
             let heard = self
                 .observations
@@ -265,7 +265,7 @@ impl HealthMonitor {
         self.predecessor.take_if(|(id, _)| is_silent(*id));
     }
 
-    pub fn step_timeout_now(&mut self, raft: &mut RaftNode, request: Message) {
+    pub(crate) fn step_timeout_now(&mut self, raft: &mut RaftNode, request: Message) {
         let predecessor = (request.from, request.term + 1);
         raft.step(request);
         if raft.term() == predecessor.1 {
@@ -276,12 +276,17 @@ impl HealthMonitor {
     }
 
     /// Returns the duration of syncs and applies that the sender of a heartbeat response expects.
-    pub fn reported_delay(response: &Message) -> Duration {
+    pub(crate) fn reported_delay(response: &Message) -> Duration {
         let report = Report::decode(response.reject_hint).unwrap_or_default();
         Duration::from_millis(report.delay_ms.into())
     }
 
-    pub fn step_heartbeat_response(&mut self, raft: &mut RaftNode, response: Message, probes: &mut Probes) {
+    pub(crate) fn step_heartbeat_response(
+        &mut self,
+        raft: &mut RaftNode,
+        response: Message,
+        probes: &mut Probes,
+    ) {
         self.apply_lag.read_report(&response, raft.now());
         let (from, report) = (response.from, Report::decode(response.reject_hint));
         let is_current = raft.is_leader() && response.term == raft.term();
@@ -309,7 +314,7 @@ impl HealthMonitor {
 
     /// `write_ticks` is the age of the oldest write in flight, or 0 if this member serves without waiting for it.
     #[seeded_bug(SeededBug::StalledFollowerServes, self.detector.tick(..) => ())]
-    pub fn tick(&mut self, raft: &RaftNode, write_ticks: u64, makes_checkpoint: bool) {
+    pub(crate) fn tick(&mut self, raft: &RaftNode, write_ticks: u64, makes_checkpoint: bool) {
         let time = self.time(raft);
         let apply_ms = self.apply_lag.delay(raft.now()) * time.tick_ms;
         self.log_wait_ticks = write_ticks.min(self.log_wait_ticks + 1);
@@ -448,7 +453,7 @@ impl HealthMonitor {
 
     /// Starts the transfer of a handover once all entries are committed. A leader with a stalled log can then still answer
     /// its own clients: a successor that reads no receipts sends it no entries.
-    pub fn continue_handover(&mut self, raft: &mut RaftNode) {
+    pub(crate) fn continue_handover(&mut self, raft: &mut RaftNode) {
         let is_due = |(_, since): &mut (u64, u64)| {
             raft.committed() == raft.last_index() || raft.now() - *since >= DRAIN_TICKS
         };

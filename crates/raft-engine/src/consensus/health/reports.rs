@@ -29,18 +29,18 @@ const ACKNOWLEDGEMENT_TICKS: usize = 10;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Report {
     /// Expected duration of its syncs and applies.
-    pub delay_ms: u32,
-    pub priority: u16,
+    pub(crate) delay_ms: u32,
+    pub(crate) priority: u16,
     /// It has transferred leadership lately because its disks were slow.
-    pub in_cooldown: bool,
+    pub(crate) in_cooldown: bool,
     /// Its last term as leader ended with a requested transfer.
-    pub transferred_on_request: bool,
+    pub(crate) transferred_on_request: bool,
     /// It cannot process more entries or a snapshot.
-    pub is_blocked: bool,
+    pub(crate) is_blocked: bool,
 }
 
 impl Report {
-    pub fn encode(self) -> u64 {
+    pub(crate) fn encode(self) -> u64 {
         REPORTS
             | (u64::from(self.in_cooldown) * IN_COOLDOWN)
             | (u64::from(self.transferred_on_request) * TRANSFERRED_ON_REQUEST)
@@ -49,7 +49,7 @@ impl Report {
             | (u64::from(self.delay_ms) << DELAY_SHIFT)
     }
 
-    pub fn decode(hint: u64) -> Option<Report> {
+    pub(crate) fn decode(hint: u64) -> Option<Report> {
         (hint & REPORTS != 0).then_some(Report {
             delay_ms: (hint >> DELAY_SHIFT) as u32,
             priority: (hint >> PRIORITY_SHIFT) as u16,
@@ -77,17 +77,17 @@ pub(super) fn decode_leader(hint: u64) -> LeaderHealth {
 #[derive(Default)]
 pub(super) struct Follower {
     /// Tick of its last heartbeat response.
-    pub heard_tick: u64,
+    pub(crate) heard_tick: u64,
     /// Last tick at which the leader may have repeated an unanswered probe.
-    pub probed_tick: Option<u64>,
+    pub(crate) probed_tick: Option<u64>,
     /// `None` if it runs etcd.
-    pub report: Option<Report>,
+    pub(crate) report: Option<Report>,
     /// Ticks for which its oldest unacknowledged entry had waited, at the last ticks with entries in flight.
     waits: VecDeque<u64>,
 }
 
 impl Follower {
-    pub fn observe_wait(&mut self, ticks: u64) {
+    pub(crate) fn observe_wait(&mut self, ticks: u64) {
         if self.waits.len() == ACKNOWLEDGEMENT_TICKS {
             self.waits.pop_front();
         }
@@ -95,7 +95,7 @@ impl Follower {
     }
 
     /// Returns the most whole ticks that an acknowledgement has taken lately.
-    pub fn longest_wait(&self) -> u64 {
+    pub(crate) fn longest_wait(&self) -> u64 {
         self.waits.iter().copied().max().unwrap_or(0)
     }
 }
@@ -103,14 +103,14 @@ impl Follower {
 /// The observations of one leader in one term.
 #[derive(Default)]
 pub(super) struct Observations {
-    pub followers: BTreeMap<u64, Follower>,
+    pub(crate) followers: BTreeMap<u64, Follower>,
     /// Ticks at which the log had grown, with its last index.
     history: VecDeque<(u64, u64)>,
 }
 
 impl Observations {
     /// Records the end of the log at a tick. Returns whether it has grown.
-    pub fn observe_log(&mut self, now: u64, last_index: u64) -> bool {
+    pub(crate) fn observe_log(&mut self, now: u64, last_index: u64) -> bool {
         let has_grown = self.history.back().is_none_or(|(_, last)| *last < last_index);
         if has_grown {
             if self.history.len() == HISTORY_TICKS {
@@ -122,7 +122,7 @@ impl Observations {
     }
 
     /// Returns the whole ticks for which the entry after `index` has been in the log.
-    pub fn age_after(&self, index: u64, now: u64) -> u64 {
+    pub(crate) fn age_after(&self, index: u64, now: u64) -> u64 {
         let first = self.history.iter().find(|(_, last)| *last > index);
         first.map_or(0, |(tick, _)| now - tick)
     }

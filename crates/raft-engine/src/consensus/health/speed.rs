@@ -12,9 +12,9 @@ const SAMPLE_MS: u64 = 30_000;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Activity {
     /// Mean duration of those that have finished.
-    pub finished_ms: Option<u64>,
+    pub(crate) finished_ms: Option<u64>,
     /// Duration of the running one so far.
-    pub running_ms: u64,
+    pub(crate) running_ms: u64,
 }
 
 #[derive(Default)]
@@ -25,7 +25,7 @@ pub(super) struct Speed {
 }
 
 impl Speed {
-    pub fn observe(&mut self, now_ms: u64, activity: Activity) {
+    pub(crate) fn observe(&mut self, now_ms: u64, activity: Activity) {
         self.last = activity;
         self.samples
             .extend(activity.finished_ms.map(|took| (now_ms, took)));
@@ -40,22 +40,22 @@ impl Speed {
     }
 
     /// Returns the median of the samples. Missing ones count as fast. The running operation counts once it raises that.
-    pub fn typical_ms(&self) -> u64 {
+    pub(crate) fn typical_ms(&self) -> u64 {
         let finished = || self.samples.iter().rev().map(|(_, took)| *took);
         median(finished()).max(median([self.last.running_ms].into_iter().chain(finished())))
     }
 
-    pub fn running_ms(&self) -> u64 {
+    pub(crate) fn running_ms(&self) -> u64 {
         self.last.running_ms
     }
 
     /// Returns the longest duration seen in the last tick.
-    pub fn current_ms(&self) -> u64 {
+    pub(crate) fn current_ms(&self) -> u64 {
         self.last.running_ms.max(self.last.finished_ms.unwrap_or(0))
     }
 
     /// Returns a pessimistic estimate for the next operation.
-    pub fn worst_ms(&self) -> u64 {
+    pub(crate) fn worst_ms(&self) -> u64 {
         let newest = self.samples.back().map_or(0, |(_, took)| *took);
         self.typical_ms().max(newest).max(self.last.running_ms)
     }

@@ -17,19 +17,19 @@ use crate::consensus::violation::{InvariantViolation, ensure};
 /// writes per second. Their size is limited to one window.
 const ENTRIES_MAX: u64 = 32_768;
 
-pub struct ApplyPositions {
+pub(crate) struct ApplyPositions {
     /// Whether the state machine can keep writes in memory.
-    pub may_run_ahead: bool,
+    pub(crate) may_run_ahead: bool,
     /// Last entry that raft has returned, or the last snapshot. It is committed, and durable here.
-    pub durable: u64,
+    pub(crate) durable: u64,
     /// Last entry passed to the state machine.
-    pub handed_out: u64,
+    pub(crate) handed_out: u64,
     /// Last entry that it has applied.
-    pub applied: u64,
+    pub(crate) applied: u64,
 }
 
 impl ApplyPositions {
-    pub fn new(applied: u64) -> Self {
+    pub(crate) fn new(applied: u64) -> Self {
         Self {
             may_run_ahead: false,
             durable: applied,
@@ -39,12 +39,12 @@ impl ApplyPositions {
     }
 
     /// Records that a snapshot is durable, and is passed to the state machine.
-    pub fn installing(&mut self, index: u64) {
+    pub(crate) fn installing(&mut self, index: u64) {
         (self.durable, self.handed_out) = (index, index);
     }
 
     /// Records an entry that raft has returned as committed and durable. Returns whether it must still be handed out.
-    pub fn returned(&mut self, index: u64) -> bool {
+    pub(crate) fn returned(&mut self, index: u64) -> bool {
         self.durable = index;
         index > self.handed_out
     }
@@ -53,7 +53,7 @@ impl ApplyPositions {
     /// raft has no Ready.
     #[seeded_bug(SeededBug::LeaderWaitsForOwnDisk, return None)]
     #[seeded_bug(SeededBug::AppliedBeforeCommit, raft.committed() => raft.log().last())]
-    pub fn next_ahead<'a>(&self, raft: &'a RaftNode) -> Option<&'a Entry> {
+    pub(crate) fn next_ahead<'a>(&self, raft: &'a RaftNode) -> Option<&'a Entry> {
         let index = self.handed_out + 1;
         if !self.may_run_ahead || index > raft.committed().min(self.durable + ENTRIES_MAX) {
             return None;
@@ -62,7 +62,7 @@ impl ApplyPositions {
         (entry.is_normal() && raft.log().bytes(self.durable, index) <= raft.window_bytes()).then_some(entry)
     }
 
-    pub fn set_applied(&mut self, index: u64) -> Result<(), InvariantViolation> {
+    pub(crate) fn set_applied(&mut self, index: u64) -> Result<(), InvariantViolation> {
         let (applied, handed_out) = (self.applied, self.handed_out);
         ensure!(
             (applied..=handed_out).contains(&index),
@@ -73,7 +73,7 @@ impl ApplyPositions {
     }
 
     /// Tells raft what is applied, as far as it may know. Returns that index if it has grown.
-    pub fn report_applied(&self, raft: &mut RaftNode) -> Option<u64> {
+    pub(crate) fn report_applied(&self, raft: &mut RaftNode) -> Option<u64> {
         let index = self.applied.min(self.durable).min(raft.persisted());
         (index > raft.applied()).then(|| raft.on_applied(index))?;
         Some(index)

@@ -21,7 +21,7 @@ pub(crate) enum BacklogRead {
 }
 
 /// Terms and sizes of consecutive entries.
-pub struct Backlog {
+pub(crate) struct Backlog {
     /// Index and term of the entry before the first one.
     base: (u64, u64),
     runs: VecDeque<Run>,
@@ -38,7 +38,7 @@ struct Run {
 
 impl Backlog {
     /// Returns an empty backlog that begins after the entry with this index and term.
-    pub fn after(base: (u64, u64)) -> Self {
+    pub(crate) fn after(base: (u64, u64)) -> Self {
         Self {
             base,
             runs: VecDeque::new(),
@@ -47,7 +47,7 @@ impl Backlog {
     }
 
     /// Returns the index before the first entry.
-    pub fn base(&self) -> u64 {
+    pub(crate) fn base(&self) -> u64 {
         self.base.0
     }
 
@@ -82,12 +82,12 @@ impl Backlog {
         true
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.runs.is_empty()
     }
 
     /// Adds the entry that follows the last one.
-    pub fn push(&mut self, index: u64, term: u64, bytes: u64) {
+    pub(crate) fn push(&mut self, index: u64, term: u64, bytes: u64) {
         let start_offset = self.end_offset;
         self.end_offset += bytes;
         match self.runs.back_mut() {
@@ -103,7 +103,7 @@ impl Backlog {
     }
 
     /// Removes the entries up to `index`.
-    pub fn release(&mut self, index: u64) {
+    pub(crate) fn release(&mut self, index: u64) {
         while self.base.0 < index
             && let Some(run) = self.runs.front()
         {
@@ -115,7 +115,7 @@ impl Backlog {
     }
 
     /// Returns the term of `index` if it is in the backlog or is its base.
-    pub fn term_of(&self, index: u64) -> Option<u64> {
+    pub(crate) fn term_of(&self, index: u64) -> Option<u64> {
         if index <= self.base.0 {
             return (index == self.base.0).then_some(self.base.1);
         }

@@ -20,7 +20,7 @@ pub(super) struct TermAndConfHistory {
 
 impl TermAndConfHistory {
     /// Starts the history at a snapshot marker or an installed snapshot.
-    pub fn new(start: AppliedPosition) -> Self {
+    pub(crate) fn new(start: AppliedPosition) -> Self {
         Self {
             terms: [(start.index, start.term)].into(),
             configurations: [(start.index, start.configuration)].into(),
@@ -29,25 +29,25 @@ impl TermAndConfHistory {
     }
 
     /// Adds the changes at `first..=last`, which were applied before the start. `configuration` is their result.
-    pub fn add_recovered(&mut self, first: u64, last: u64, configuration: Configuration) {
+    pub(crate) fn add_recovered(&mut self, first: u64, last: u64, configuration: Configuration) {
         self.unknown_conf_range = first..last;
         self.configurations.push_back((last, configuration));
     }
 
     /// Adds a committed entry.
-    pub fn committed(&mut self, index: u64, term: u64) {
+    pub(crate) fn committed(&mut self, index: u64, term: u64) {
         if self.terms.back().is_none_or(|(_, last)| *last != term) {
             self.terms.push_back((index, term));
         }
     }
 
     /// Adds the configuration after an applied change.
-    pub fn changed(&mut self, index: u64, configuration: Configuration) {
+    pub(crate) fn changed(&mut self, index: u64, configuration: Configuration) {
         self.configurations.push_back((index, configuration));
     }
 
     /// Returns the position at `index`, or at the nearest index before it whose configuration is known.
-    pub fn at(&self, index: u64) -> Option<AppliedPosition> {
+    pub(crate) fn at(&self, index: u64) -> Option<AppliedPosition> {
         let index = if self.unknown_conf_range.contains(&index) {
             self.unknown_conf_range.start - 1
         } else {
@@ -64,7 +64,7 @@ impl TermAndConfHistory {
 
     /// Checks that the history is in order and reaches back to the last snapshot marker, so that the next one can be
     /// made.
-    pub fn check(&self, marker: u64) -> Result<(), InvariantViolation> {
+    pub(crate) fn check(&self, marker: u64) -> Result<(), InvariantViolation> {
         let terms = || self.terms.iter();
         let configurations = || self.configurations.iter().map(|(from, _)| *from);
         ensure!(
@@ -80,7 +80,7 @@ impl TermAndConfHistory {
     }
 
     /// Removes what is only needed for indices before `index`.
-    pub fn forget_before(&mut self, index: u64) {
+    pub(crate) fn forget_before(&mut self, index: u64) {
         while self.terms.get(1).is_some_and(|(from, _)| *from <= index) {
             self.terms.pop_front();
         }

@@ -17,7 +17,7 @@ use crate::AppliedPosition;
 use crate::consensus::violation::{InvariantViolation, ensure};
 use crate::encoding::{change, configuration};
 
-pub struct InMemoryLog {
+pub(crate) struct InMemoryLog {
     /// Index and term of the entry before the first one held. It is applied, and was compacted or is covered by a
     /// snapshot.
     base: (u64, u64),
@@ -42,15 +42,15 @@ struct Slot {
 }
 
 /// A checkpoint that the caller holds under `token`.
-pub struct CheckpointHandle {
-    pub token: u64,
-    pub applied: AppliedPosition,
+pub(crate) struct CheckpointHandle {
+    pub(crate) token: u64,
+    pub(crate) applied: AppliedPosition,
     /// Tick at which it was created.
-    pub created_tick: u64,
+    pub(crate) created_tick: u64,
 }
 
 impl InMemoryLog {
-    pub fn new(base: (u64, u64), entries: Vec<Entry>, initial: RaftState) -> Self {
+    pub(crate) fn new(base: (u64, u64), entries: Vec<Entry>, initial: RaftState) -> Self {
         let mut log = Self {
             base,
             base_offset: 0,
@@ -66,16 +66,16 @@ impl InMemoryLog {
         log
     }
 
-    pub fn first(&self) -> u64 {
+    pub(crate) fn first(&self) -> u64 {
         self.base.0 + 1
     }
 
-    pub fn last(&self) -> u64 {
+    pub(crate) fn last(&self) -> u64 {
         self.base.0 + self.entries.len() as u64
     }
 
     /// Appends entries. Replaces existing ones from the first new entry's index on.
-    pub fn append(&mut self, entries: &[Entry]) {
+    pub(crate) fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         // A gap would give all later entries a wrong index.
         assert!(
@@ -97,7 +97,7 @@ impl InMemoryLog {
     }
 
     /// Removes all entries and continues after a snapshot.
-    pub fn reset(&mut self, index: u64, term: u64) {
+    pub(crate) fn reset(&mut self, index: u64, term: u64) {
         self.base_offset = self.offset(self.last());
         self.base = (index, term);
         self.entries.clear();
@@ -105,14 +105,14 @@ impl InMemoryLog {
     }
 
     /// Removes entries up to `index`, which must be applied, and the backlog.
-    pub fn compact(&mut self, index: u64) {
+    pub(crate) fn compact(&mut self, index: u64) {
         while self.base.0 < index && self.pop_front().is_some() {}
         self.backlog = Backlog::after(self.base);
         self.pinned_after = self.base.0;
     }
 
     /// Moves entries up to `index`, which must be applied, to the backlog.
-    pub fn move_to_backlog(&mut self, index: u64) {
+    pub(crate) fn move_to_backlog(&mut self, index: u64) {
         while self.base.0 < index
             && let Some(entry) = self.pop_front()
         {
@@ -127,12 +127,12 @@ impl InMemoryLog {
         Some(slot.entry)
     }
 
-    pub fn backlog(&self) -> &Backlog {
+    pub(crate) fn backlog(&self) -> &Backlog {
         &self.backlog
     }
 
     /// Removes the entries of the backlog up to `index`.
-    pub fn release_backlog(&mut self, index: u64) {
+    pub(crate) fn release_backlog(&mut self, index: u64) {
         self.backlog.release(index);
         self.unpin(index);
     }
@@ -152,17 +152,17 @@ impl InMemoryLog {
     }
 
     /// Sets the entries of the backlog that raft can read, and their first index.
-    pub fn lend(&mut self, entries: Option<(u64, Vec<Entry>)>) {
+    pub(crate) fn lend(&mut self, entries: Option<(u64, Vec<Entry>)>) {
         self.lent = entries;
     }
 
     /// Returns the size of the entries in `(after, to]` in bytes.
-    pub fn bytes(&self, after: u64, to: u64) -> u64 {
+    pub(crate) fn bytes(&self, after: u64, to: u64) -> u64 {
         self.offset(to).saturating_sub(self.offset(after))
     }
 
     /// Returns the smallest index such that the entries after it, up to `to`, take at most `bytes`.
-    pub fn retained_from(&self, to: u64, bytes: u64) -> u64 {
+    pub(crate) fn retained_from(&self, to: u64, bytes: u64) -> u64 {
         let floor = self.offset(to).saturating_sub(bytes);
         if floor <= self.base_offset {
             return self.base.0;
@@ -179,32 +179,32 @@ impl InMemoryLog {
     }
 
     /// Returns the term of `index` if its entry is held or is the base.
-    pub fn term_of(&self, index: u64) -> Option<u64> {
+    pub(crate) fn term_of(&self, index: u64) -> Option<u64> {
         if index == self.base.0 {
             return Some(self.base.1);
         }
         self.get(index).map(|entry| entry.term)
     }
 
-    pub fn get(&self, index: u64) -> Option<&Entry> {
+    pub(crate) fn get(&self, index: u64) -> Option<&Entry> {
         let at = index.checked_sub(self.first())?;
         self.entries.get(at as usize).map(|slot| &slot.entry)
     }
 
-    pub fn set_snapshot(&mut self, checkpoint: CheckpointHandle) -> Option<CheckpointHandle> {
+    pub(crate) fn set_snapshot(&mut self, checkpoint: CheckpointHandle) -> Option<CheckpointHandle> {
         self.snapshot.replace(checkpoint)
     }
 
     /// Removes and returns the snapshot if the log no longer continues from it, or if it was created before tick
     /// `oldest`.
-    pub fn take_expired_snapshot(&mut self, oldest: u64) -> Option<CheckpointHandle> {
+    pub(crate) fn take_expired_snapshot(&mut self, oldest: u64) -> Option<CheckpointHandle> {
         let base = self.pinned_after;
         self.snapshot
             .take_if(|checkpoint| checkpoint.applied.index < base || checkpoint.created_tick < oldest)
     }
 
     /// Checks that entries are numbered without gaps, terms never decrease, and offsets match the sizes.
-    pub fn check(&self, current_term: u64) -> Result<(), InvariantViolation> {
+    pub(crate) fn check(&self, current_term: u64) -> Result<(), InvariantViolation> {
         let (mut term, mut offset) = (self.base.1, self.base_offset);
         for (slot, index) in self.entries.iter().zip(self.first()..) {
             let entry = &slot.entry;
@@ -224,7 +224,7 @@ impl InMemoryLog {
         Ok(())
     }
 
-    pub fn take_snapshot_requests(&mut self) -> Vec<u64> {
+    pub(crate) fn take_snapshot_requests(&mut self) -> Vec<u64> {
         std::mem::take(self.snapshot_requested_by.get_mut())
     }
 }
@@ -234,7 +234,7 @@ fn memory_bytes(entry: &Entry) -> u64 {
     entry.data.len() as u64 + std::mem::size_of::<Slot>() as u64
 }
 
-pub fn to_raft(entry: &Entry) -> eraftpb::Entry {
+pub(crate) fn to_raft(entry: &Entry) -> eraftpb::Entry {
     let mut out = eraftpb::Entry::default();
     out.set_entry_type(match entry.kind {
         change::CONF_CHANGE => EntryType::EntryConfChange,
@@ -247,7 +247,7 @@ pub fn to_raft(entry: &Entry) -> eraftpb::Entry {
     out
 }
 
-pub fn from_raft(entry: eraftpb::Entry) -> Entry {
+pub(crate) fn from_raft(entry: eraftpb::Entry) -> Entry {
     Entry {
         kind: entry.get_entry_type() as u8,
         index: entry.index,

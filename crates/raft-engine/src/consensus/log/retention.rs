@@ -26,16 +26,16 @@ const ALONE_RETAIN_BYTES: u64 = 2 << 20;
 /// Ticks for which a checkpoint is kept for further followers after no follower is being sent one.
 const SNAPSHOT_TICKS_MAX: u64 = 100;
 
-pub struct Retention {
+pub(crate) struct Retention {
     /// Maximum number and size in bytes of the applied entries that are kept for followers that lag.
     retain_entries: u64,
     retain_bytes: u64,
     /// Whether the caller reads the log on disk. Otherwise the entries for followers that catch up must stay in memory.
-    pub keeps_backlog: bool,
+    pub(crate) keeps_backlog: bool,
     /// Index up to which applied entries are never kept.
-    pub released: u64,
-    pub catch_up: CatchUp,
-    pub on_disk: LogOnDisk,
+    pub(crate) released: u64,
+    pub(crate) catch_up: CatchUp,
+    pub(crate) on_disk: LogOnDisk,
     history: TermAndConfHistory,
     /// Index of the last snapshot marker in the log.
     pub(super) marker: u64,
@@ -46,7 +46,7 @@ pub struct Retention {
 }
 
 impl Retention {
-    pub fn new(options: &CoreOptions, state: &RecoveredState) -> Self {
+    pub(crate) fn new(options: &CoreOptions, state: &RecoveredState) -> Self {
         let mut history = TermAndConfHistory::new(state.start.clone());
         let replayed = || {
             state
@@ -77,33 +77,33 @@ impl Retention {
     }
 
     /// Returns the index of the last snapshot marker in the log.
-    pub fn marker(&self) -> u64 {
+    pub(crate) fn marker(&self) -> u64 {
         self.marker
     }
 
-    pub fn awaits_checkpoint(&self) -> bool {
+    pub(crate) fn awaits_checkpoint(&self) -> bool {
         self.checkpoint_from.is_some()
     }
 
-    pub fn committed(&mut self, entry: &Entry) {
+    pub(crate) fn committed(&mut self, entry: &Entry) {
         self.history.committed(entry.index, entry.term);
     }
 
-    pub fn configuration_changed(&mut self, index: u64, configuration: Configuration) {
+    pub(crate) fn configuration_changed(&mut self, index: u64, configuration: Configuration) {
         self.history.changed(index, configuration);
     }
 
     /// Records that the log on disk was reset to a snapshot.
-    pub fn installing(&mut self, snapshot: &AppliedPosition) {
+    pub(crate) fn installing(&mut self, snapshot: &AppliedPosition) {
         self.history = TermAndConfHistory::new(snapshot.clone());
         self.marker = snapshot.index;
     }
 
-    pub fn check(&self) -> Result<(), InvariantViolation> {
+    pub(crate) fn check(&self) -> Result<(), InvariantViolation> {
         self.history.check(self.marker)
     }
 
-    pub fn tick(&mut self, raft: &mut RaftNode, effects: &mut Effects) {
+    pub(crate) fn tick(&mut self, raft: &mut RaftNode, effects: &mut Effects) {
         if !raft.log().backlog().is_empty() {
             self.compact(raft, raft.applied());
             catch_up::probe(raft);
@@ -117,7 +117,7 @@ impl Retention {
         self.on_disk.give_up(if raft.is_leader() { 0 } else { applied });
         _
     })]
-    pub fn compact(&mut self, raft: &mut RaftNode, applied: u64) {
+    pub(crate) fn compact(&mut self, raft: &mut RaftNode, applied: u64) {
         let from = self.retained_after(raft, applied);
         let needed_after = self.catch_up.needed_after(raft, from);
         let needed_after = needed_after.into_iter().chain(self.checkpoint_from).min();
@@ -172,7 +172,7 @@ impl Retention {
     }
 
     /// Moves the snapshot marker forward, because the state is durable up to `index`.
-    pub fn durable(&mut self, raft: &RaftNode, index: u64, effects: &mut Effects) {
+    pub(crate) fn durable(&mut self, raft: &RaftNode, index: u64, effects: &mut Effects) {
         let index = index
             .min(self.retained_after(raft, raft.applied()))
             .min(raft.applied());
@@ -193,7 +193,7 @@ impl Retention {
     }
 
     /// Requests a checkpoint if a follower needs entries that were compacted.
-    pub fn request_checkpoint(&mut self, raft: &mut RaftNode, effects: &mut Effects) {
+    pub(crate) fn request_checkpoint(&mut self, raft: &mut RaftNode, effects: &mut Effects) {
         let mut followers = raft.log_mut().take_snapshot_requests();
         followers.retain(|id| !self.on_disk.look_for(raft, *id));
         if !followers.is_empty() && !self.awaits_checkpoint() && raft.now() >= self.retry_tick {
@@ -206,12 +206,12 @@ impl Retention {
         }
     }
 
-    pub fn checkpoint_failed(&mut self, raft: &RaftNode) {
+    pub(crate) fn checkpoint_failed(&mut self, raft: &RaftNode) {
         self.checkpoint_from = None;
         self.retry_tick = raft.now() + raft.election_ticks();
     }
 
-    pub fn checkpoint_made(
+    pub(crate) fn checkpoint_made(
         &mut self,
         raft: &mut RaftNode,
         token: u64,
@@ -232,7 +232,7 @@ impl Retention {
     }
 
     /// Drops a checkpoint that no follower needs: it prevents files of the store from being deleted.
-    pub fn drop_expired_checkpoint(&self, raft: &mut RaftNode, effects: &mut Effects) {
+    pub(crate) fn drop_expired_checkpoint(&self, raft: &mut RaftNode, effects: &mut Effects) {
         let oldest = match raft.is_leader()
             && raft
                 .peers()

@@ -53,7 +53,7 @@ struct InFlightReady {
     install: Option<SnapshotInstall>,
 }
 
-pub struct Writes {
+pub(crate) struct Writes {
     /// Oldest first.
     in_flight: VecDeque<InFlightReady>,
     /// Messages that must not be sent before the write with this number is durable.
@@ -73,7 +73,7 @@ pub struct Writes {
 }
 
 impl Writes {
-    pub fn new(raft: &RaftNode) -> Self {
+    pub(crate) fn new(raft: &RaftNode) -> Self {
         Self {
             in_flight: VecDeque::new(),
             messages_awaiting_persist: VecDeque::new(),
@@ -88,7 +88,7 @@ impl Writes {
 
     /// Returns whether new entries must wait until the disk or the state machine has caught up. Counts only what drains
     /// without a leader, so a leader can still correct a log that is full of uncommitted entries.
-    pub fn is_full(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn is_full(&self, raft: &RaftNode) -> bool {
         let unapplied = raft
             .log()
             .bytes(raft.applied(), raft.committed().min(raft.last_index()));
@@ -97,46 +97,46 @@ impl Writes {
     }
 
     /// Returns whether the whole log, the term and the vote are durable.
-    pub fn are_durable(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn are_durable(&self, raft: &RaftNode) -> bool {
         self.in_flight.iter().all(|write| !write.must_persist) && raft.persisted() == raft.last_index()
     }
 
     /// Returns whether raft has accepted a snapshot that the state machine has not installed yet.
-    pub fn is_installing(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn is_installing(&self, raft: &RaftNode) -> bool {
         self.pending_snapshot.is_some() || raft.applied() + 1 < raft.log().first()
     }
 
     /// Returns the ticks for which the oldest write has been in flight.
-    pub fn oldest_age(&self, now: u64) -> u64 {
+    pub(crate) fn oldest_age(&self, now: u64) -> u64 {
         self.in_flight.front().map_or(0, |write| now - write.tick)
     }
 
     /// Returns whether a write has been in flight for a whole tick.
-    pub fn is_slow(&self, now: u64) -> bool {
+    pub(crate) fn is_slow(&self, now: u64) -> bool {
         self.oldest_age(now) >= SLOW_WRITE_TICKS
     }
 
     /// Returns whether nothing can be committed before a slow write is durable, because this is the only voter. New
     /// proposals would gain nothing from being in the log, and could not be dropped any more. They reach the log writer
     /// before its next write even so.
-    pub fn blocks_single_voter(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn blocks_single_voter(&self, raft: &RaftNode) -> bool {
         let ticks = self.oldest_age(raft.now()).min(raft.now() - self.persisted_tick);
         ticks >= SLOW_WRITE_TICKS && raft.has_single_voter()
     }
 
     /// Returns the number of the newest write if the disk hangs. Raft and this module remember each Ready until the disk
     /// responds, and every read in the cluster would cause one. So messages then join this write.
-    pub fn hanging(&self) -> Option<u64> {
+    pub(crate) fn hanging(&self) -> Option<u64> {
         let newest = self.in_flight.back()?;
         (self.in_flight.len() >= BYPASS_FROM).then_some(newest.number)
     }
 
-    pub fn snapshot_accepted(&mut self, index: u64, files: u64) {
+    pub(crate) fn snapshot_accepted(&mut self, index: u64, files: u64) {
         self.pending_snapshot = Some((index, files));
     }
 
     /// Records a Ready as in flight, and takes from it what must be written.
-    pub fn begin(&mut self, ready: &mut Ready, now: u64) -> Option<Write> {
+    pub(crate) fn begin(&mut self, ready: &mut Ready, now: u64) -> Option<Write> {
         let (number, hard_state, must_sync) = (ready.number, ready.hard_state, ready.must_sync);
         let entries = std::mem::take(&mut ready.entries);
         let snapshot = ready.snapshot.take().map(|applied| {
@@ -175,7 +175,13 @@ impl Writes {
 
     /// Sends messages that may be sent at once, and defers the others until write `number` is durable.
     #[seeded_bug(SeededBug::SentBeforeDurable, must_wait => false)]
-    pub fn send(&mut self, raft: &RaftNode, number: u64, messages: Vec<Message>, effects: &mut Effects) {
+    pub(crate) fn send(
+        &mut self,
+        raft: &RaftNode,
+        number: u64,
+        messages: Vec<Message>,
+        effects: &mut Effects,
+    ) {
         let term_is_durable = self.durable_vote == (raft.term(), raft.vote());
         let mut deferred = Vec::new();
         for message in messages {
@@ -207,13 +213,13 @@ impl Writes {
     }
 
     /// Records that write `number` is durable. Call [`finish`](Self::finish) next.
-    pub fn persisted(&mut self, number: u64, now: u64) {
+    pub(crate) fn persisted(&mut self, number: u64, now: u64) {
         self.persisted_number = self.persisted_number.max(number);
         self.persisted_tick = now;
     }
 
     /// Processes everything that has become durable. Returns the snapshot among it, which can now be installed.
-    pub fn finish(&mut self, raft: &mut RaftNode, effects: &mut Effects) -> Option<SnapshotInstall> {
+    pub(crate) fn finish(&mut self, raft: &mut RaftNode, effects: &mut Effects) -> Option<SnapshotInstall> {
         let (mut done, mut install) = (None, None);
         while let Some(front) = self.in_flight.front()
             && (!front.must_persist || front.number <= self.persisted_number)
@@ -251,7 +257,7 @@ impl Writes {
 
     /// Checks the relations between the log in memory, the snapshot `marker`, the oldest write in flight, and the messages
     /// that wait for writes.
-    pub fn check(&self, raft: &RaftNode, marker: u64) -> Result<(), InvariantViolation> {
+    pub(crate) fn check(&self, raft: &RaftNode, marker: u64) -> Result<(), InvariantViolation> {
         let (base, held, applied) = (raft.log().first() - 1, raft.log().last(), raft.applied());
         ensure!(
             held == self.last_written_index,
@@ -324,7 +330,7 @@ impl Writes {
     }
 
     /// Checks all writes in flight.
-    pub fn check_all(&self, raft: &RaftNode) -> Result<(), InvariantViolation> {
+    pub(crate) fn check_all(&self, raft: &RaftNode) -> Result<(), InvariantViolation> {
         let numbers = || self.in_flight.iter().map(|write| write.number);
         ensure!(
             numbers().is_sorted_by(|one, next| one < next),

@@ -45,7 +45,7 @@ pub(super) struct Forwarding {
     /// The latest term whose leader is known to accept bound proposals.
     binding_term: u64,
     /// Last sequence number used in that term.
-    pub last_sequence: u64,
+    pub(crate) last_sequence: u64,
     /// Not all proposals that the leader has missed were sent again. It would drop new ones.
     has_gap: bool,
     /// The sequence number in the last heartbeat, and the tick at which that has last grown.
@@ -58,7 +58,7 @@ pub(super) struct Forwarding {
 }
 
 impl Forwarding {
-    pub fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self {
             boot_id: seed % (1 << 61) + 1,
             ..Self::default()
@@ -66,7 +66,7 @@ impl Forwarding {
     }
 
     /// Adds the leader's part of the protocol to a message.
-    pub fn stamp(&self, message: &mut Message) {
+    pub(crate) fn stamp(&self, message: &mut Message) {
         let kind = message.get_msg_type();
         let confirms = matches!(kind, MessageType::MsgHeartbeat | MessageType::MsgSnapshot);
         if !(confirms || kind == MessageType::MsgAppend) || message.term < self.received_term {
@@ -99,17 +99,17 @@ impl Forwarding {
     }
 
     /// Returns whether proposals that are forwarded now are bound to the current term.
-    pub fn is_bound(&self, raft: &RaftNode) -> bool {
+    pub(crate) fn is_bound(&self, raft: &RaftNode) -> bool {
         self.binding_term == raft.term()
     }
 
     /// Returns whether a follower may forward more proposals.
-    pub fn may_forward(&self, raft: &RaftNode, sent: &SentProposals) -> bool {
+    pub(crate) fn may_forward(&self, raft: &RaftNode, sent: &SentProposals) -> bool {
         !self.is_bound(raft) || !(self.has_gap || sent.is_full(raft.window_bytes()))
     }
 
     /// Returns a message with proposals for the leader. It need not wait for a write, because it promises nothing.
-    pub fn message(
+    pub(crate) fn message(
         &self,
         raft: &RaftNode,
         sent: &mut SentProposals,
@@ -134,7 +134,7 @@ impl Forwarding {
     #[seeded_bug(SeededBug::ProposalOfOldTerm, message.term == raft.term() => true)]
     #[seeded_bug(SeededBug::ProposalGapAccepted, message.index > *received + 1 => false)]
     #[seeded_bug(SeededBug::ResentProposalAppended, sequence > *received => true)]
-    pub fn receive(&mut self, raft: &RaftNode, queue: &mut ProposalQueue, mut message: Message) {
+    pub(crate) fn receive(&mut self, raft: &RaftNode, queue: &mut ProposalQueue, mut message: Message) {
         let is_current = raft.is_leader() && message.term == raft.term();
         let Some(peer) = raft.peer(message.from).filter(|_| is_current) else {
             return;
@@ -159,7 +159,7 @@ impl Forwarding {
 
     /// Processes the leader's part of the protocol in an append, a heartbeat or a snapshot. Returns the last sequence
     /// number that it has received from this process, if the message tells.
-    pub fn read_stamp(&mut self, message: &Message) -> Option<u64> {
+    pub(crate) fn read_stamp(&mut self, message: &Message) -> Option<u64> {
         if message.reject_hint & BINDS_PROPOSALS == 0 {
             return None;
         }
@@ -177,7 +177,7 @@ impl Forwarding {
 
     /// Sends the proposals again that the leader of `term` should have received by now.
     #[seeded_bug(SeededBug::ProposalNotResent, effects.messages.push(..) => ())]
-    pub fn resend_after(
+    pub(crate) fn resend_after(
         &mut self,
         raft: &RaftNode,
         sent: &mut SentProposals,

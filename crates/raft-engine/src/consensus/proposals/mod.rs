@@ -23,15 +23,15 @@ const NEW_LEADER_TICKS: u64 = 3;
 
 /// The current limits of the disks and the state machines.
 #[derive(Clone, Copy)]
-pub struct Admission {
+pub(crate) struct Admission {
     /// A leader may append more entries.
-    pub may_append: bool,
+    pub(crate) may_append: bool,
     /// The callers of a follower would get a result. Otherwise their proposals stay queued, and can still be withdrawn.
-    pub can_respond: bool,
+    pub(crate) can_respond: bool,
 }
 
-pub struct Proposer {
-    pub queue: ProposalQueue,
+pub(crate) struct Proposer {
+    pub(crate) queue: ProposalQueue,
     sent: SentProposals,
     sent_changes: SentChanges,
     forwarding: Forwarding,
@@ -40,7 +40,7 @@ pub struct Proposer {
 }
 
 impl Proposer {
-    pub fn new(options: &CoreOptions) -> Self {
+    pub(crate) fn new(options: &CoreOptions) -> Self {
         Self {
             queue: ProposalQueue::new(options.request_ticks),
             sent: SentProposals::default(),
@@ -53,7 +53,7 @@ impl Proposer {
     /// Queues proposals from a member that regards this one as leader. If another member leads meanwhile, it gets them.
     /// They cannot go round in circles, because each member that passes them on knows the leader of a later term than
     /// the one before.
-    pub fn receive(&mut self, raft: &RaftNode, mut message: Message) {
+    pub(crate) fn receive(&mut self, raft: &RaftNode, mut message: Message) {
         if message.term != 0 {
             return self.forwarding.receive(raft, &mut self.queue, message);
         }
@@ -66,17 +66,17 @@ impl Proposer {
     }
 
     /// See [`Forwarding::stamp`].
-    pub fn stamp(&self, message: &mut Message) {
+    pub(crate) fn stamp(&self, message: &mut Message) {
         self.forwarding.stamp(message);
     }
 
     /// See [`Forwarding::read_stamp`].
-    pub fn read_stamp(&mut self, message: &Message) -> Option<u64> {
+    pub(crate) fn read_stamp(&mut self, message: &Message) -> Option<u64> {
         self.forwarding.read_stamp(message)
     }
 
     /// See [`Forwarding::resend_after`].
-    pub fn resend_after(
+    pub(crate) fn resend_after(
         &mut self,
         raft: &RaftNode,
         term: u64,
@@ -89,28 +89,28 @@ impl Proposer {
     }
 
     /// Processes the next committed entry.
-    pub fn committed(&mut self, entry: &wal::Entry) {
+    pub(crate) fn committed(&mut self, entry: &wal::Entry) {
         self.sent.committed(entry);
         self.sent_changes.committed(entry);
     }
 
     /// Gives up what may be in a snapshot: all changes, and the proposals up to a term and a sequence number.
-    pub fn hidden_by_snapshot(&mut self, raft: &RaftNode, last: (u64, u64)) {
+    pub(crate) fn hidden_by_snapshot(&mut self, raft: &RaftNode, last: (u64, u64)) {
         self.sent.hidden_by_snapshot(last);
         self.sent_changes
             .hidden_by_snapshot(raft.now() + raft.election_ticks() / 2);
     }
 
-    pub fn take_unknown_outcomes(&mut self) -> Vec<(Bytes, UnknownOutcome)> {
+    pub(crate) fn take_unknown_outcomes(&mut self) -> Vec<(Bytes, UnknownOutcome)> {
         std::mem::take(&mut self.sent.unknown)
     }
 
-    pub fn take_unknown_changes(&mut self) -> Vec<(u64, UnknownOutcome)> {
+    pub(crate) fn take_unknown_changes(&mut self) -> Vec<(u64, UnknownOutcome)> {
         std::mem::take(&mut self.sent_changes.unknown)
     }
 
     #[seeded_bug(EngineBug::ChangeGivenUpEarly, NEW_LEADER_TICKS + 1 => 0)]
-    pub fn tick(&mut self, raft: &RaftNode) {
+    pub(crate) fn tick(&mut self, raft: &RaftNode) {
         let now = raft.now();
         self.queue.tick(now);
         if let Some(last) = now.checked_sub(self.request_ticks) {
@@ -127,7 +127,7 @@ impl Proposer {
     }
 
     /// Queues the proposals again that will never be committed.
-    pub fn repeat_lost(&mut self) {
+    pub(crate) fn repeat_lost(&mut self) {
         if !self.sent.lost.is_empty() {
             tracing::info!(
                 count = self.sent.lost.len(),
@@ -138,7 +138,7 @@ impl Proposer {
     }
 
     /// Passes queued proposals to raft, as long as raft would accept them.
-    pub fn flush(
+    pub(crate) fn flush(
         &mut self,
         raft: &mut RaftNode,
         admission: Admission,
@@ -208,7 +208,7 @@ impl Proposer {
 
     /// Passes the next configuration change to raft, if it would be accepted. `successor` returns the voter that should
     /// lead next, and whether it is active.
-    pub fn flush_change(
+    pub(crate) fn flush_change(
         &mut self,
         raft: &mut RaftNode,
         admission: Admission,
@@ -254,7 +254,7 @@ impl Proposer {
 
     /// Leaves a joint configuration. Raft 0.7 proposes this only when the joint entry is applied, and only if this
     /// member is leader then. A later leader must do it, or the cluster stays joint for ever.
-    pub fn leave_joint(raft: &mut RaftNode) {
+    pub(crate) fn leave_joint(raft: &mut RaftNode) {
         if raft.is_leader()
             && raft.configuration().auto_leave
             && !raft.has_pending_change()

@@ -19,8 +19,8 @@ use crate::consensus::violation::{InvariantViolation, ensure};
 use crate::{ChangeKind, ConfChange, ConfChangeStep};
 
 /// Maximum number of entries in one message, and their size in bytes: what fits into one append message.
-pub const BATCH_ENTRIES_MAX: usize = 1024;
-pub const BATCH_BYTES_MAX: usize = 1 << 20;
+pub(crate) const BATCH_ENTRIES_MAX: usize = 1024;
+pub(crate) const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum number of queued configuration changes; raft allows one at a time.
 const CHANGES_MAX: usize = 64;
@@ -31,9 +31,9 @@ const FORWARDED_MAX: usize = 100_000;
 const FORWARDED_BYTES_MAX: usize = 64 << 20;
 
 /// Returns whether the caller of a proposal has given up.
-pub type IsAbandoned<'a> = &'a dyn Fn(&Bytes) -> bool;
+pub(crate) type IsAbandoned<'a> = &'a dyn Fn(&Bytes) -> bool;
 
-pub struct ProposalQueue {
+pub(crate) struct ProposalQueue {
     queue: VecDeque<QueuedProposal>,
     conf_changes: VecDeque<QueuedChange>,
     /// The queued proposals from other members.
@@ -45,21 +45,21 @@ pub struct ProposalQueue {
     failed: ProposalStats,
 }
 
-pub struct QueuedProposal {
-    pub data: Bytes,
-    pub since: u64,
+pub(crate) struct QueuedProposal {
+    pub(crate) data: Bytes,
+    pub(crate) since: u64,
     origin: Origin,
 }
 
-pub struct QueuedChange {
-    pub entry: Entry,
-    pub since: u64,
+pub(crate) struct QueuedChange {
+    pub(crate) entry: Entry,
+    pub(crate) since: u64,
     /// ID of the change, if its caller waits on this member.
-    pub own_id: Option<u64>,
+    pub(crate) own_id: Option<u64>,
     /// Leadership was transferred, or should have been, because this change removes the leader.
     leader_moved: bool,
     /// Tick from which it may be forwarded to another member.
-    pub forward_from: u64,
+    pub(crate) forward_from: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -79,13 +79,13 @@ enum Origin {
 
 impl QueuedProposal {
     /// Returns whether the caller waits on this member.
-    pub fn is_own(&self) -> bool {
+    pub(crate) fn is_own(&self) -> bool {
         matches!(self.origin, Origin::Local | Origin::Repeated)
     }
 }
 
 impl ProposalQueue {
-    pub fn new(timeout_ticks: u64) -> Self {
+    pub(crate) fn new(timeout_ticks: u64) -> Self {
         Self {
             queue: VecDeque::new(),
             conf_changes: VecDeque::new(),
@@ -96,12 +96,12 @@ impl ProposalQueue {
         }
     }
 
-    pub fn add(&mut self, proposals: Vec<Bytes>, now: u64) {
+    pub(crate) fn add(&mut self, proposals: Vec<Bytes>, now: u64) {
         self.add_all(proposals, now, Origin::Local);
     }
 
     /// Adds proposals that only the leader of the current term may make.
-    pub fn add_term_bound(&mut self, proposals: Vec<Bytes>, now: u64) {
+    pub(crate) fn add_term_bound(&mut self, proposals: Vec<Bytes>, now: u64) {
         self.add_all(proposals, now, Origin::TermBound);
     }
 
@@ -111,7 +111,7 @@ impl ProposalQueue {
     }
 
     /// Drops the proposals that were bound to a term, because the term or the leadership has ended.
-    pub fn drop_term_bound(&mut self) {
+    pub(crate) fn drop_term_bound(&mut self) {
         self.drop_if(|proposal| matches!(proposal.origin, Origin::TermBound | Origin::Bound));
     }
 
@@ -144,12 +144,12 @@ impl ProposalQueue {
     }
 
     /// Adds a proposal from another member, or drops it if too many of them are queued.
-    pub fn add_forwarded(&mut self, data: Bytes, now: u64) {
+    pub(crate) fn add_forwarded(&mut self, data: Bytes, now: u64) {
         self.add_from_peer(data, now, Origin::Forwarded);
     }
 
     /// Adds a bound proposal from another member. Returns false if too many are queued.
-    pub fn add_bound(&mut self, data: Bytes, now: u64) -> bool {
+    pub(crate) fn add_bound(&mut self, data: Bytes, now: u64) -> bool {
         self.add_from_peer(data, now, Origin::Bound)
     }
 
@@ -163,7 +163,7 @@ impl ProposalQueue {
         fits
     }
 
-    pub fn add_own_change(&mut self, change: &ConfChange, now: u64) {
+    pub(crate) fn add_own_change(&mut self, change: &ConfChange, now: u64) {
         let (kind, data) = change.encode();
         let entry = wal::Entry {
             kind,
@@ -174,7 +174,7 @@ impl ProposalQueue {
         self.add_change(to_raft(&entry), Some(change.id), now);
     }
 
-    pub fn add_change(&mut self, entry: Entry, own_id: Option<u64>, now: u64) {
+    pub(crate) fn add_change(&mut self, entry: Entry, own_id: Option<u64>, now: u64) {
         if self.conf_changes.len() < CHANGES_MAX {
             self.conf_changes.push_back(QueuedChange {
                 entry,
@@ -187,7 +187,7 @@ impl ProposalQueue {
     }
 
     /// Checks that the proposals from other members are counted: the limit for them would otherwise drift.
-    pub fn check(&self) -> Result<(), InvariantViolation> {
+    pub(crate) fn check(&self) -> Result<(), InvariantViolation> {
         let mut queued = ProposalStats::default();
         for proposal in &self.queue {
             if matches!(proposal.origin, Origin::Forwarded | Origin::Bound) {
@@ -202,28 +202,28 @@ impl ProposalQueue {
         Ok(())
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
 
-    pub fn has_change(&self) -> bool {
+    pub(crate) fn has_change(&self) -> bool {
         !self.conf_changes.is_empty()
     }
 
-    pub fn has_forwarded(&self) -> bool {
+    pub(crate) fn has_forwarded(&self) -> bool {
         self.forwarded.proposals > 0
     }
 
-    pub fn next_change(&mut self) -> Option<&mut QueuedChange> {
+    pub(crate) fn next_change(&mut self) -> Option<&mut QueuedChange> {
         self.conf_changes.front_mut()
     }
 
-    pub fn pop_change(&mut self) -> Option<QueuedChange> {
+    pub(crate) fn pop_change(&mut self) -> Option<QueuedChange> {
         self.conf_changes.pop_front()
     }
 
     /// Returns the own proposals that have left the queue since the last call: those passed on, and those dropped.
-    pub fn take_released(&mut self) -> (ProposalStats, ProposalStats) {
+    pub(crate) fn take_released(&mut self) -> (ProposalStats, ProposalStats) {
         (
             std::mem::take(&mut self.accepted),
             std::mem::take(&mut self.failed),
@@ -233,7 +233,7 @@ impl ProposalQueue {
     /// Takes queued proposals, up to the limits of one message and to `room` bytes. The first one must fit. Drops own
     /// proposals that were abandoned; asks only about those that have waited since an earlier tick. The result is empty
     /// if the first proposals were dropped and the next one may not fit. Calls `on_taken` for each proposal of the result.
-    pub fn next_batch(
+    pub(crate) fn next_batch(
         &mut self,
         room: usize,
         now: u64,
@@ -273,13 +273,13 @@ impl ProposalQueue {
     }
 
     /// Returns the size of the next proposal.
-    pub fn next_bytes(&self) -> usize {
+    pub(crate) fn next_bytes(&self) -> usize {
         self.queue.front().map_or(0, |next| next.data.len())
     }
 
     /// Returns whether the next configuration change removes member `id`. Returns true only once for each change, so
     /// that a failed transfer does not hold it up.
-    pub fn removes_leader(&mut self, id: u64) -> bool {
+    pub(crate) fn removes_leader(&mut self, id: u64) -> bool {
         let Some(next) = self.conf_changes.front_mut().filter(|next| !next.leader_moved) else {
             return false;
         };
@@ -290,12 +290,12 @@ impl ProposalQueue {
     }
 
     /// Drops the own proposals for which `withdraw` returns true.
-    pub fn withdraw(&mut self, withdraw: &dyn Fn(&Bytes) -> bool) {
+    pub(crate) fn withdraw(&mut self, withdraw: &dyn Fn(&Bytes) -> bool) {
         self.drop_if(|proposal| proposal.is_own() && withdraw(&proposal.data));
     }
 
     /// Drops proposals whose timeout has expired: their callers have given up.
-    pub fn tick(&mut self, now: u64) {
+    pub(crate) fn tick(&mut self, now: u64) {
         let timeout = self.timeout_ticks;
         let late = |since: u64| now - since >= timeout;
         if self.queue.front().is_some_and(|next| late(next.since)) {

@@ -27,16 +27,16 @@ const BYTES_MAX: usize = 64 << 20;
 
 /// A proposal that is in the log or on its way to the leader.
 pub(super) struct SentProposal {
-    pub data: Bytes,
+    pub(crate) data: Bytes,
     /// Tick at which it was first queued.
-    pub since: u64,
+    pub(crate) since: u64,
     /// Whether its caller waits on this member.
-    pub is_own: bool,
-    pub term: u64,
+    pub(crate) is_own: bool,
+    pub(crate) term: u64,
     /// Position among the proposals forwarded in this term, from 1 on; 0 on the leader.
-    pub sequence: u64,
+    pub(crate) sequence: u64,
     /// Tick at which it was last sent.
-    pub sent_tick: u64,
+    pub(crate) sent_tick: u64,
 }
 
 struct UnboundProposal {
@@ -55,9 +55,9 @@ pub(super) struct SentProposals {
     unbound: VecDeque<UnboundProposal>,
     unbound_stats: ProposalStats,
     /// Own proposals that will never be committed.
-    pub lost: Vec<SentProposal>,
+    pub(crate) lost: Vec<SentProposal>,
     /// Own proposals whose callers must be told. Those beyond the limit run into their timeout.
-    pub unknown: Vec<(Bytes, UnknownOutcome)>,
+    pub(crate) unknown: Vec<(Bytes, UnknownOutcome)>,
 }
 
 fn is_full(stats: ProposalStats) -> bool {
@@ -65,16 +65,16 @@ fn is_full(stats: ProposalStats) -> bool {
 }
 
 impl SentProposals {
-    pub fn is_full(&self, window_bytes: u64) -> bool {
+    pub(crate) fn is_full(&self, window_bytes: u64) -> bool {
         is_full(self.bound_stats) || self.bound_stats.bytes as u64 >= window_bytes
     }
 
-    pub fn add_bound(&mut self, proposal: SentProposal) {
+    pub(crate) fn add_bound(&mut self, proposal: SentProposal) {
         self.bound_stats.add(proposal.data.len());
         self.bound.push_back(proposal);
     }
 
-    pub fn add_unbound(&mut self, data: Bytes, since: u64, term: u64) {
+    pub(crate) fn add_unbound(&mut self, data: Bytes, since: u64, term: u64) {
         while is_full(self.unbound_stats) && self.pop_unbound().is_some() {}
         self.unbound_stats.add(data.len());
         self.unbound.push_back(UnboundProposal {
@@ -86,14 +86,18 @@ impl SentProposals {
     }
 
     /// Returns the proposals that were forwarded in `term`, the current one, after the first `received`.
-    pub fn forwarded_after(&mut self, term: u64, received: u64) -> impl Iterator<Item = &mut SentProposal> {
+    pub(crate) fn forwarded_after(
+        &mut self,
+        term: u64,
+        received: u64,
+    ) -> impl Iterator<Item = &mut SentProposal> {
         let is_before = |proposal: &SentProposal| (proposal.term, proposal.sequence) <= (term, received);
         let first = self.bound.partition_point(is_before);
         self.bound.range_mut(first..)
     }
 
     /// Processes the next committed entry.
-    pub fn committed(&mut self, entry: &Entry) {
+    pub(crate) fn committed(&mut self, entry: &Entry) {
         while self.bound.front().is_some_and(|oldest| oldest.term < entry.term) {
             let lost = self.pop_bound().filter(|proposal| proposal.is_own);
             self.lost.extend(lost);
@@ -118,7 +122,7 @@ impl SentProposals {
 
     /// Gives up the proposals that may be in a snapshot: the bound ones up to a term and a sequence number.
     #[seeded_bug(SeededBug::RepeatedAfterSnapshot, return)]
-    pub fn hidden_by_snapshot(&mut self, last: (u64, u64)) {
+    pub(crate) fn hidden_by_snapshot(&mut self, last: (u64, u64)) {
         while self
             .bound
             .front()
@@ -134,7 +138,7 @@ impl SentProposals {
     }
 
     /// Forgets the proposals that were queued at tick `last` or before: their callers have given up.
-    pub fn expire(&mut self, last: u64) {
+    pub(crate) fn expire(&mut self, last: u64) {
         self.unknown.truncate(PROPOSALS_MAX);
         while self.bound.front().is_some_and(|oldest| oldest.since <= last) {
             self.pop_bound();
@@ -146,7 +150,7 @@ impl SentProposals {
 
     /// Gives up unbound proposals `grace` ticks after a later term or a snapshot has been applied. A leader that hands
     /// over passes its proposals on within that time.
-    pub fn give_up_unbound(&mut self, applied_term: u64, now: u64, grace: u64) {
+    pub(crate) fn give_up_unbound(&mut self, applied_term: u64, now: u64, grace: u64) {
         for proposal in &mut self.unbound {
             if proposal.term < applied_term {
                 proposal.doubt.get_or_insert((UnknownOutcome::LeaderChange, None));

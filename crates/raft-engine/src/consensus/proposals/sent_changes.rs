@@ -24,11 +24,11 @@ struct SentChange {
 pub(super) struct SentChanges {
     waiting: Vec<SentChange>,
     /// IDs of the changes whose callers must be told.
-    pub unknown: Vec<(u64, UnknownOutcome)>,
+    pub(crate) unknown: Vec<(u64, UnknownOutcome)>,
 }
 
 impl SentChanges {
-    pub fn add(&mut self, id: u64, data: Bytes, since: u64, term: u64) {
+    pub(crate) fn add(&mut self, id: u64, data: Bytes, since: u64, term: u64) {
         let doubt = None;
         self.waiting.push(SentChange {
             id,
@@ -40,14 +40,14 @@ impl SentChanges {
     }
 
     /// Processes the next committed entry.
-    pub fn committed(&mut self, entry: &Entry) {
+    pub(crate) fn committed(&mut self, entry: &Entry) {
         if !entry.is_normal() {
             self.waiting.retain(|change| change.data != entry.data);
         }
     }
 
     /// Gives up all changes at tick `deadline`, because a snapshot may contain them.
-    pub fn hidden_by_snapshot(&mut self, deadline: u64) {
+    pub(crate) fn hidden_by_snapshot(&mut self, deadline: u64) {
         for change in &mut self.waiting {
             change.doubt.get_or_insert((UnknownOutcome::Snapshot, deadline));
         }
@@ -56,7 +56,7 @@ impl SentChanges {
     /// Gives up the changes of terms before `applied_term`, `grace` ticks from now. A leader that hands over passes them on
     /// within that time. Forgets those whose callers have waited for `timeout` ticks.
     #[seeded_bug(SeededBug::LostChangeWaits, change.term < applied_term => false)]
-    pub fn tick(&mut self, applied_term: u64, now: u64, grace: u64, timeout: u64) {
+    pub(crate) fn tick(&mut self, applied_term: u64, now: u64, grace: u64, timeout: u64) {
         self.unknown.clear();
         self.waiting.retain_mut(|change| {
             if change.term < applied_term {

@@ -31,13 +31,13 @@ impl RaftCore {
     }
 
     /// Returns the highest committed index.
-    pub fn committed(&self) -> u64 {
+    pub(crate) fn committed(&self) -> u64 {
         self.raft.committed()
     }
 
     /// Returns whether something can only continue after more entries are applied. Otherwise `Applied` may be reported
     /// late.
-    pub fn waits_for_applied(&self) -> bool {
+    pub(crate) fn waits_for_applied(&self) -> bool {
         let raft = &self.raft;
         self.role.wants_to_lead_alone(raft)
             || self.proposer.queue.has_change()
@@ -65,7 +65,7 @@ impl RaftCore {
     }
 
     /// Returns the IDs of the own configuration changes that the last tick has given up.
-    pub fn take_unknown_changes(&mut self) -> Vec<(u64, UnknownOutcome)> {
+    pub(crate) fn take_unknown_changes(&mut self) -> Vec<(u64, UnknownOutcome)> {
         self.proposer.take_unknown_changes()
     }
 

@@ -3,7 +3,7 @@
 mod driver;
 mod messages;
 #[cfg(test)]
-pub mod test_cores;
+pub(crate) mod test_cores;
 mod validate;
 
 use bytes::Bytes;

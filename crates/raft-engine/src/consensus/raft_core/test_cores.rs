@@ -6,7 +6,7 @@ use crate::consensus::{CoreOptions, RaftCore, RecoveredState, bootstrap_entries}
 use crate::{AppliedPosition, Configuration};
 
 /// Returns a single voter that retains up to this many entries, and bytes.
-pub fn single_voter(learners: Vec<u64>, retained: u64) -> RaftCore {
+pub(crate) fn single_voter(learners: Vec<u64>, retained: u64) -> RaftCore {
     let options = CoreOptions {
         id: 1,
         election_ticks: 10,

@@ -13,7 +13,7 @@ use crate::consensus::reads;
 const TERM_JUMP_MAX: u64 = 1 << 32;
 
 /// Checks whether raft may process `m`; otherwise returns the reason.
-pub fn check(
+pub(crate) fn check(
     m: &Message,
     raft: &RaftNode,
     writes: &Writes,

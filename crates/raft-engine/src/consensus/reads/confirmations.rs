@@ -28,7 +28,7 @@ struct Request {
 }
 
 #[derive(Default)]
-pub struct Confirmations {
+pub(crate) struct Confirmations {
     /// Number of the newest round.
     round: u64,
     /// In the order of arrival, so neither rounds nor indexes decrease.
@@ -40,18 +40,18 @@ pub struct Confirmations {
 }
 
 impl Confirmations {
-    pub fn round(&self) -> u64 {
+    pub(crate) fn round(&self) -> u64 {
         self.round
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.requests.clear();
         self.own.clear();
         self.recipients = Recipients::default();
     }
 
     #[seeded_bug(RoundTripBug::EarlierRoundConfirms, self.round + 1 => self.round)]
-    pub fn add(&mut self, raft: &RaftNode, from: u64, context: Bytes, index: u64) {
+    pub(crate) fn add(&mut self, raft: &RaftNode, from: u64, context: Bytes, index: u64) {
         let requests = match from == raft.id() {
             true => &mut self.own,
             false => &mut self.requests,
@@ -67,7 +67,7 @@ impl Confirmations {
     }
 
     /// Sends the heartbeats that the newest request waits for. If they are lost, those of the next tick take their place.
-    pub fn start_round(&mut self, raft: &mut RaftNode) {
+    pub(crate) fn start_round(&mut self, raft: &mut RaftNode) {
         let newest = self.requests.back().into_iter().chain(self.own.back());
         let Some(round) = newest.map(|request| request.round).max() else {
             return;
@@ -82,7 +82,7 @@ impl Confirmations {
     }
 
     /// Records the response to a heartbeat of the current term.
-    pub fn responded(&mut self, from: u64, round: u64) {
+    pub(crate) fn responded(&mut self, from: u64, round: u64) {
         if round <= self.round {
             self.recipients.responded(from, round);
         }
@@ -91,7 +91,7 @@ impl Confirmations {
     /// Returns sender, context and response of the next request that is confirmed. Another member commits the index that
     /// it gets, so that must be committed here.
     #[seeded_bug(RoundTripBug::ResponseBeforeCommit, first.index <= raft.committed() => true)]
-    pub fn take_confirmed(&mut self, raft: &RaftNode) -> Option<(u64, Bytes, Response)> {
+    pub(crate) fn take_confirmed(&mut self, raft: &RaftNode) -> Option<(u64, Bytes, Response)> {
         let is_confirmed = |request: &Request| {
             raft.is_quorum(|id| id == raft.id() || self.recipients.has_responded(id, request.round))
         };

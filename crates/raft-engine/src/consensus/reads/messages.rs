@@ -17,7 +17,7 @@ const IS_GRANT: u64 = 1 << 2;
 const LISTED_MAX: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ReadMessage {
+pub(crate) enum ReadMessage {
     /// Asks the leader for a read index.
     Request {
         /// The reader's term after its reads began. Not in `term`, which all releases reject in a request.
@@ -31,25 +31,25 @@ pub enum ReadMessage {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Response {
+pub(crate) struct Response {
     /// A commit index of the leader.
-    pub committed: u64,
+    pub(crate) committed: u64,
     /// The read index. It may be above `committed`, and may never be committed.
-    pub index: u64,
+    pub(crate) index: u64,
     /// Whether the reader may take `index` as a grant.
-    pub is_grant: bool,
-    pub condition: Option<Condition>,
+    pub(crate) is_grant: bool,
+    pub(crate) condition: Option<Condition>,
 }
 
 /// The read index is valid once `needed` of `voters` have responded to the term query with the leader's term.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Condition {
-    pub voters: Vec<u64>,
-    pub needed: usize,
+pub(crate) struct Condition {
+    pub(crate) voters: Vec<u64>,
+    pub(crate) needed: usize,
 }
 
 impl Response {
-    pub fn committed(index: u64) -> Self {
+    pub(crate) fn committed(index: u64) -> Self {
         Self {
             committed: index,
             index,
@@ -61,7 +61,7 @@ impl Response {
 
 impl Condition {
     /// Returns what this leader and a reader lack for a quorum, if a number of other voters can express that.
-    pub fn for_quorum(raft: &RaftNode, reader: u64) -> Option<Self> {
+    pub(crate) fn for_quorum(raft: &RaftNode, reader: u64) -> Option<Self> {
         let voters = raft.voters_except([raft.id(), reader]);
         let are_voters = raft.is_voter(raft.id()) && raft.is_voter(reader);
         // Of n + 2 voters, a majority is n / 2 + 2.
@@ -69,14 +69,14 @@ impl Condition {
         (are_voters && !raft.is_joint() && voters.len() <= LISTED_MAX).then_some(Self { voters, needed })
     }
 
-    pub fn is_met_by(&self, members: &[u64]) -> bool {
+    pub(crate) fn is_met_by(&self, members: &[u64]) -> bool {
         self.voters.iter().filter(|id| members.contains(id)).count() >= self.needed
     }
 }
 
 impl ReadMessage {
     /// Returns the message and the context of its round.
-    pub fn decode(message: &Message) -> Option<(Self, Bytes)> {
+    pub(crate) fn decode(message: &Message) -> Option<(Self, Bytes)> {
         let has = |flag: u64| message.reject_hint & flag != 0;
         let decoded = match (message.get_msg_type(), has(ABOUT_TERM)) {
             (MessageType::MsgReadIndex, true) => Self::TermQuery,
@@ -100,7 +100,7 @@ impl ReadMessage {
         Some((decoded, message.entries.first()?.data.clone()))
     }
 
-    pub fn send(self, raft: &mut RaftNode, to: u64, context: Bytes) {
+    pub(crate) fn send(self, raft: &mut RaftNode, to: u64, context: Bytes) {
         let mut message = self.encode(raft.term(), context);
         (message.from, message.to) = (raft.id(), to);
         raft.outbox().push(message);

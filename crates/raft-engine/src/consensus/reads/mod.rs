@@ -42,15 +42,15 @@ use crate::{EngineBug, RoundTripBug};
 
 pub(super) struct Reads {
     /// This member's own reads.
-    pub queue: ReadIndexQueue,
+    pub(crate) queue: ReadIndexQueue,
     /// The requests that it serves as leader.
-    pub confirmations: Confirmations,
+    pub(crate) confirmations: Confirmations,
     /// The highest commit index in a response of the current leader. The response can overtake these entries.
     leader_commit: u64,
 }
 
 impl Reads {
-    pub fn new(options: &CoreOptions) -> Self {
+    pub(crate) fn new(options: &CoreOptions) -> Self {
         Self {
             queue: ReadIndexQueue::new(
                 options.id,
@@ -63,7 +63,7 @@ impl Reads {
         }
     }
 
-    pub fn leader_changed(&mut self) {
+    pub(crate) fn leader_changed(&mut self) {
         self.queue.leader_changed();
         self.confirmations.clear();
         self.leader_commit = 0;
@@ -71,7 +71,7 @@ impl Reads {
 
     /// Sends the requests, heartbeats and responses that are due, and completes reads.
     #[seeded_bug(EngineBug::ReadBeforeFirstCommit, raft.has_committed_in_term() => _ || !raft.is_leader())]
-    pub fn advance(&mut self, raft: &mut RaftNode, grants: &Grants, round_trips: &RoundTrips) {
+    pub(crate) fn advance(&mut self, raft: &mut RaftNode, grants: &Grants, round_trips: &RoundTrips) {
         if self.leader_commit > raft.committed() {
             raft.commit_in_term(self.leader_commit.min(raft.last_index()));
         }
@@ -123,7 +123,13 @@ impl Reads {
 
     /// Processes a `MsgReadIndex` or a `MsgReadIndexResp`.
     #[seeded_bug(RoundTripBug::TermResponseOfLaterTerm, message.term == raft.term() => message.term >= raft.term())]
-    pub fn receive(&mut self, raft: &mut RaftNode, grants: &mut Grants, is_enabled: bool, message: &Message) {
+    pub(crate) fn receive(
+        &mut self,
+        raft: &mut RaftNode,
+        grants: &mut Grants,
+        is_enabled: bool,
+        message: &Message,
+    ) {
         let Some((read_message, context)) = ReadMessage::decode(message) else {
             return;
         };

@@ -48,7 +48,7 @@ struct Round {
     same_term: Vec<u64>,
 }
 
-pub struct ReadIndexQueue {
+pub(crate) struct ReadIndexQueue {
     id: u64,
     boot_id: u64,
     /// Counter of the newest round.
@@ -67,7 +67,7 @@ pub struct ReadIndexQueue {
 }
 
 impl ReadIndexQueue {
-    pub fn new(id: u64, boot: u64, retry_ticks: u64, timeout_ticks: u64) -> Self {
+    pub(crate) fn new(id: u64, boot: u64, retry_ticks: u64, timeout_ticks: u64) -> Self {
         Self {
             id,
             boot_id: boot,
@@ -83,7 +83,7 @@ impl ReadIndexQueue {
         }
     }
 
-    pub fn add(&mut self, number: u64, now: u64) {
+    pub(crate) fn add(&mut self, number: u64, now: u64) {
         self.waiting.push(PendingRead {
             id: number,
             since: now,
@@ -92,7 +92,7 @@ impl ReadIndexQueue {
     }
 
     #[seeded_bug(DelayBug::RenewalWaitsForCommit, return self.add(number, now))]
-    pub fn add_without_commit(&mut self, number: u64, now: u64) {
+    pub(crate) fn add_without_commit(&mut self, number: u64, now: u64) {
         self.waiting.push(PendingRead {
             id: number,
             since: now,
@@ -100,14 +100,14 @@ impl ReadIndexQueue {
         });
     }
 
-    pub fn trusts_term_queries(&self, now: u64) -> bool {
+    pub(crate) fn trusts_term_queries(&self, now: u64) -> bool {
         now >= self.term_queries_paused_until
     }
 
     /// Starts a round for all waiting reads and returns its context; `None` if there are none or too many rounds.
     #[seeded_bug(SeededBug::ReadContextReused, self.counter += 1 => self.counter = 1)]
     #[seeded_bug(DelayBug::LateResponseIgnored, self.rounds.len() >= READ_ROUNDS_MAX => is_retry)]
-    pub fn next_round(&mut self, now: u64, rounds_max: usize) -> Option<Bytes> {
+    pub(crate) fn next_round(&mut self, now: u64, rounds_max: usize) -> Option<Bytes> {
         let is_retry = std::mem::take(&mut self.is_retry_due) && !self.rounds.is_empty();
         if !is_retry && (self.waiting.is_empty() || self.rounds.len() >= rounds_max) {
             return None;
@@ -131,12 +131,12 @@ impl ReadIndexQueue {
     }
 
     /// Records the leader's response for a round.
-    pub fn responded(&mut self, context: &[u8], response: Response, now: u64) {
+    pub(crate) fn responded(&mut self, context: &[u8], response: Response, now: u64) {
         self.update(context, |round| round.response = Some((response, now)));
     }
 
     /// Records that a member was in the current term after a round began.
-    pub fn same_term(&mut self, context: &[u8], member: u64) {
+    pub(crate) fn same_term(&mut self, context: &[u8], member: u64) {
         self.update(context, |round| {
             if round.same_term.len() < TERM_RESPONSES_MAX {
                 round.same_term.push(member);
@@ -171,7 +171,7 @@ impl ReadIndexQueue {
     }
 
     /// Completes the confirmed reads whose index is at most `committed`.
-    pub fn complete_up_to(&mut self, committed: u64) {
+    pub(crate) fn complete_up_to(&mut self, committed: u64) {
         let done = self.uncommitted.extract_if(.., |(_, index)| *index <= committed);
         self.completed
             .extend(done.map(|(read, index)| (read.id, Ok(index))));
@@ -179,21 +179,21 @@ impl ReadIndexQueue {
 
     /// Abandons all current rounds because the leader or the term has changed: they may never get a response. Their reads
     /// wait for the new leader.
-    pub fn leader_changed(&mut self) {
+    pub(crate) fn leader_changed(&mut self) {
         let uncommitted = self.uncommitted.drain(..).map(|(read, _)| read);
         let unconfirmed = self.rounds.drain(..).flat_map(|round| round.reads);
         self.waiting.splice(0..0, uncommitted.chain(unconfirmed));
     }
 
     /// Fails the reads that wait for a leader.
-    pub fn withdraw(&mut self) {
+    pub(crate) fn withdraw(&mut self) {
         let waiting = self.waiting.drain(..);
         self.completed
             .extend(waiting.map(|read| (read.id, Err(ReadError::NoLeader))));
     }
 
     /// Fails reads whose timeout has expired, and retries rounds that got no response.
-    pub fn tick(&mut self, now: u64) {
+    pub(crate) fn tick(&mut self, now: u64) {
         let is_unconfirmed = |round: &Round| {
             let response = round.response.as_ref();
             response.is_some_and(|(_, tick)| now - tick >= TERM_QUERY_TICKS)
@@ -222,7 +222,7 @@ impl ReadIndexQueue {
     }
 
     /// Checks that no context is used twice: a late response could otherwise confirm a stale read.
-    pub fn check(&self) -> Result<(), InvariantViolation> {
+    pub(crate) fn check(&self) -> Result<(), InvariantViolation> {
         let counters = || self.rounds.iter().map(|round| round.counter);
         ensure!(
             counters().is_sorted_by(|one, next| one < next)
@@ -235,7 +235,7 @@ impl ReadIndexQueue {
         Ok(())
     }
 
-    pub fn take_completed(&mut self) -> Vec<(u64, Result<u64, ReadError>)> {
+    pub(crate) fn take_completed(&mut self) -> Vec<(u64, Result<u64, ReadError>)> {
         std::mem::take(&mut self.completed)
     }
 }
@@ -251,7 +251,7 @@ fn parse(context: &[u8]) -> Option<[u64; 3]> {
 }
 
 /// Returns the member that created a context.
-pub fn owner(context: &[u8]) -> Option<u64> {
+pub(crate) fn owner(context: &[u8]) -> Option<u64> {
     parse(context).map(|[id, ..]| id)
 }
 

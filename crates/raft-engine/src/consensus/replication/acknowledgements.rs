@@ -9,13 +9,13 @@ use raft::eraftpb::{Message, MessageType};
 use crate::consensus::raft_node::RaftNode;
 
 #[derive(Default)]
-pub struct Acknowledgements {
+pub(crate) struct Acknowledgements {
     /// Term, index and tick of the last successful response to an append.
     last: Option<(u64, u64, u64)>,
 }
 
 impl Acknowledgements {
-    pub fn step_append(&mut self, raft: &mut RaftNode, append: Message) {
+    pub(crate) fn step_append(&mut self, raft: &mut RaftNode, append: Message) {
         let (queued, committed, now) = (raft.outbox().len(), raft.committed(), raft.now());
         let is_empty = append.entries.is_empty();
         raft.step(append);

@@ -40,11 +40,11 @@ const READ_BYTES_MIN: u64 = 4 << 10;
 
 /// State of a leader for its followers that catch up.
 #[derive(Default)]
-pub struct CatchUp {
+pub(crate) struct CatchUp {
     followers: BTreeMap<u64, Follower>,
     /// Size of the last checkpoint in bytes.
-    pub checkpoint_bytes: u64,
-    pub pacing: Pacing,
+    pub(crate) checkpoint_bytes: u64,
+    pub(crate) pacing: Pacing,
     is_reading: bool,
     /// The follower for which the backlog was read last.
     last_served: u64,
@@ -61,20 +61,20 @@ struct Follower {
 }
 
 impl CatchUp {
-    pub fn heard_from(&mut self, id: u64, now: u64) {
+    pub(crate) fn heard_from(&mut self, id: u64, now: u64) {
         if let Some(follower) = self.followers.get_mut(&id) {
             follower.heard_tick = now;
         }
     }
 
     /// Forgets a follower that had caught up and has failed again. It is then like any other follower.
-    pub fn unreachable(&mut self, id: u64) {
+    pub(crate) fn unreachable(&mut self, id: u64) {
         self.followers
             .retain(|other, follower| *other != id || !follower.has_caught_up);
     }
 
     /// Reports to raft whether a snapshot has arrived.
-    pub fn snapshot_sent(&mut self, raft: &mut RaftNode, to: u64, has_arrived: bool) {
+    pub(crate) fn snapshot_sent(&mut self, raft: &mut RaftNode, to: u64, has_arrived: bool) {
         self.note_snapshots(raft);
         raft.report_snapshot(to, has_arrived);
         // An etcd 3.7 rejects all requests after installing a snapshot until it applies an entry, which could take hours in
@@ -108,7 +108,7 @@ impl CatchUp {
     /// Returns the index after which followers that catch up need the log; `None` if there are none. Entries up to
     /// `compacted` are about to leave memory.
     #[seeded_bug(SeededBug::LogReleasedAfterSnapshot, raft.peer(*id) => _.filter(|it| it.state == ProgressState::Snapshot))]
-    pub fn needed_after(&mut self, raft: &RaftNode, compacted: u64) -> Option<u64> {
+    pub(crate) fn needed_after(&mut self, raft: &RaftNode, compacted: u64) -> Option<u64> {
         self.note_snapshots(raft);
         let (now, timeout) = (raft.now(), raft.election_ticks());
         let backlog = raft.log().backlog();
@@ -140,7 +140,7 @@ impl CatchUp {
     }
 
     /// Returns the entries to read from the log on disk. Report the result with [`read`](Self::read).
-    pub fn next_read(&mut self, raft: &RaftNode) -> Option<BacklogRead> {
+    pub(crate) fn next_read(&mut self, raft: &RaftNode) -> Option<BacklogRead> {
         if self.is_reading || raft.log().backlog().is_empty() {
             return None;
         }
@@ -165,7 +165,12 @@ impl CatchUp {
 
     /// Sends entries that were read from index `from` on to the followers that still need them. After a failed read,
     /// returns the index up to which the backlog must be given up.
-    pub fn read(&mut self, raft: &mut RaftNode, from: u64, result: wal::Result<Vec<Entry>>) -> Option<u64> {
+    pub(crate) fn read(
+        &mut self,
+        raft: &mut RaftNode,
+        from: u64,
+        result: wal::Result<Vec<Entry>>,
+    ) -> Option<u64> {
         self.is_reading = false;
         let backlog = raft.log().backlog();
         if from <= backlog.base() {
@@ -216,7 +221,7 @@ fn followers_in_backlog(raft: &RaftNode) -> Vec<(u64, u64)> {
 
 /// Sends an empty append to the followers that wait for the backlog. A follower that has missed an append rejects it.
 /// Otherwise lost appends would stay in flight for ever.
-pub fn probe(raft: &mut RaftNode) {
+pub(crate) fn probe(raft: &mut RaftNode) {
     for (_, next) in followers_in_backlog(raft) {
         send_from_backlog(raft, next, Vec::new());
     }

@@ -65,9 +65,9 @@ impl CommitTimer {
 
 /// Sent and received grants are apart. A leader that steps down within its term would otherwise count its own disk twice.
 #[derive(Default)]
-pub struct Grants {
+pub(crate) struct Grants {
     /// The state machine's test for entries that may be granted.
-    pub is_allowed: Option<fn(&Entry) -> bool>,
+    pub(crate) is_allowed: Option<fn(&Entry) -> bool>,
     /// Last entry up to which all uncommitted ones have passed it in this term.
     allowed: u64,
     /// The highest grant for each follower in this term as leader.
@@ -82,7 +82,7 @@ pub struct Grants {
 }
 
 impl Grants {
-    pub fn role_changed(&mut self) {
+    pub(crate) fn role_changed(&mut self) {
         *self = Self {
             is_allowed: self.is_allowed,
             received: self.received,
@@ -90,18 +90,18 @@ impl Grants {
         };
     }
 
-    pub fn highest_sent(&self) -> u64 {
+    pub(crate) fn highest_sent(&self) -> u64 {
         self.highest_sent
     }
 
     /// Returns an index that no member has committed beyond, as long as this leader has no successor.
     #[seeded_bug(RoundTripBug::ReadAtCommitIndex, return raft.committed())]
-    pub fn read_index(&self, raft: &RaftNode) -> u64 {
+    pub(crate) fn read_index(&self, raft: &RaftNode) -> u64 {
         raft.committed().max(self.highest_sent)
     }
 
     /// Returns the uncommitted entries that were granted since the last call.
-    pub fn take_granted(&mut self, raft: &RaftNode) -> RangeInclusive<u64> {
+    pub(crate) fn take_granted(&mut self, raft: &RaftNode) -> RangeInclusive<u64> {
         let reported = std::mem::replace(&mut self.reported, self.highest_sent);
         reported.max(raft.committed()) + 1..=self.highest_sent
     }
@@ -109,7 +109,7 @@ impl Grants {
     /// Sends the grants that are due, or commits what a grant allows.
     #[seeded_bug(RoundTripBug::CommitBeforeOwnSync, index.min(..) => index)]
     #[seeded_bug(RoundTripBug::GrantWithoutLimit, raft.commit_in_term(..) => raft.commit_in_term(raft.persisted()))]
-    pub fn advance(&mut self, raft: &mut RaftNode, round_trips: &RoundTrips) {
+    pub(crate) fn advance(&mut self, raft: &mut RaftNode, round_trips: &RoundTrips) {
         let (term, index) = self.received;
         if raft.is_leader() {
             self.send(raft, round_trips);
@@ -176,7 +176,7 @@ impl Grants {
 
     /// Returns whether a message only announces a commit that its receiver has already made by itself. If the grant was
     /// lost, the next heartbeat has the commit index.
-    pub fn is_redundant(&self, raft: &RaftNode, message: &Message) -> bool {
+    pub(crate) fn is_redundant(&self, raft: &RaftNode, message: &Message) -> bool {
         let has_all =
             |peer: &Progress| peer.state == ProgressState::Replicate && peer.matched >= message.index;
         (1..=self.sent_to(message.to)).contains(&message.commit)
@@ -186,18 +186,18 @@ impl Grants {
     }
 
     /// Returns whether an append is a grant. It needs no response.
-    pub fn is_grant(append: &Message) -> bool {
+    pub(crate) fn is_grant(append: &Message) -> bool {
         append.reject_hint & IS_GRANT != 0 && append.entries.is_empty()
     }
 
-    pub fn receive(&mut self, raft: &RaftNode, grant: &Message) {
+    pub(crate) fn receive(&mut self, raft: &RaftNode, grant: &Message) {
         if grant.term == raft.term() {
             self.accept(raft, grant.index);
         }
     }
 
     /// Records a grant from the leader of the current term, unless the entries were lost on their way.
-    pub fn accept(&mut self, raft: &RaftNode, index: u64) {
+    pub(crate) fn accept(&mut self, raft: &RaftNode, index: u64) {
         if raft.has_entry(index, raft.term()) {
             self.received = self.received.max((raft.term(), index));
         }

@@ -30,19 +30,19 @@ struct Batch {
 }
 
 #[derive(Default)]
-pub struct LearnerBatches {
+pub(crate) struct LearnerBatches {
     held: BTreeMap<u64, Batch>,
     /// Time of the last request of each learner.
     requests: BTreeMap<u64, Duration>,
 }
 
 impl LearnerBatches {
-    pub fn role_changed(&mut self) {
+    pub(crate) fn role_changed(&mut self) {
         *self = Self::default();
     }
 
     /// Records that a client of a member waits for entries.
-    pub fn requested(&mut self, raft: &RaftNode, from: u64, now: Duration) {
+    pub(crate) fn requested(&mut self, raft: &RaftNode, from: u64, now: Duration) {
         if raft.is_leader() && is_learner(raft, from) {
             self.requests.insert(from, now);
         }
@@ -50,7 +50,7 @@ impl LearnerBatches {
 
     /// Takes the appends to learners from raft's outbox, and puts the batches there that are due.
     #[seeded_bug(LearnerBug::BatchNeverSent, self.is_due(..) => false)]
-    pub fn advance(&mut self, raft: &mut RaftNode, now: Duration) {
+    pub(crate) fn advance(&mut self, raft: &mut RaftNode, now: Duration) {
         if !raft.is_leader() || (self.held.is_empty() && !raft.has_learners()) {
             return;
         }

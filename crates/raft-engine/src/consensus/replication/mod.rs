@@ -1,11 +1,11 @@
 //! Changes to the way in which raft brings entries to followers.
 
-pub mod acknowledgements;
-pub mod catch_up;
-pub mod grants;
-pub mod learner_batches;
+pub(crate) mod acknowledgements;
+pub(crate) mod catch_up;
+pub(super) mod grants;
+pub(crate) mod learner_batches;
 pub(super) mod pacing;
-pub mod probes;
-pub mod receipts;
-pub mod rejections;
-pub mod round_trips;
+pub(crate) mod probes;
+pub(crate) mod receipts;
+pub(super) mod rejections;
+pub(crate) mod round_trips;

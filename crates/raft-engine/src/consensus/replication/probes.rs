@@ -12,13 +12,13 @@ use crate::consensus::options::NARROW_BYTES_PER_TICK;
 use crate::consensus::raft_node::RaftNode;
 
 #[derive(Default)]
-pub struct Probes {
+pub(crate) struct Probes {
     /// For each follower, the tick by which its last probe has arrived.
     arrivals: BTreeMap<u64, u64>,
 }
 
 impl Probes {
-    pub fn sent(&mut self, raft: &RaftNode, message: &Message) {
+    pub(crate) fn sent(&mut self, raft: &RaftNode, message: &Message) {
         if message.get_msg_type() == MessageType::MsgAppend
             && raft
                 .peer(message.to)
@@ -31,11 +31,11 @@ impl Probes {
         }
     }
 
-    pub fn lost(&mut self, to: u64) {
+    pub(crate) fn lost(&mut self, to: u64) {
         self.arrivals.remove(&to);
     }
 
-    pub fn is_under_way(&self, to: u64, now: u64) -> bool {
+    pub(crate) fn is_under_way(&self, to: u64, now: u64) -> bool {
         self.arrivals.get(&to).is_some_and(|arrival| now < *arrival)
     }
 }

@@ -24,16 +24,16 @@ use crate::consensus::raft_node::RaftNode;
 const IS_STREAMING: u64 = 1 << 5;
 
 #[derive(Default)]
-pub struct Receipts {
+pub(crate) struct Receipts {
     /// For each follower of this leader, the index of its last receipt.
     received: BTreeMap<u64, u64>,
     /// Whether the last heartbeat to this follower had [`IS_STREAMING`].
-    pub is_streaming: bool,
+    pub(crate) is_streaming: bool,
 }
 
 impl Receipts {
     /// Adds this module's fields to a heartbeat or its response.
-    pub fn stamp(raft: &RaftNode, writes: &Writes, message: &mut Message) {
+    pub(crate) fn stamp(raft: &RaftNode, writes: &Writes, message: &mut Message) {
         match message.get_msg_type() {
             MessageType::MsgHeartbeat => {
                 let peer = raft.peer(message.to);
@@ -50,7 +50,7 @@ impl Receipts {
         }
     }
 
-    pub fn read_heartbeat(&mut self, raft: &RaftNode, heartbeat: &Message) {
+    pub(crate) fn read_heartbeat(&mut self, raft: &RaftNode, heartbeat: &Message) {
         if heartbeat.term >= raft.term() {
             self.is_streaming = heartbeat.reject_hint & IS_STREAMING != 0;
         }
@@ -58,7 +58,7 @@ impl Receipts {
 
     /// Call before raft processes the heartbeat response, which sends the next entries.
     #[seeded_bug(DelayBug::ReceiptIgnored, return)]
-    pub fn read_response(&mut self, raft: &mut RaftNode, response: &Message) {
+    pub(crate) fn read_response(&mut self, raft: &mut RaftNode, response: &Message) {
         if response.log_term == 0 || !raft.is_leader() || response.term != raft.term() {
             return;
         }
@@ -75,7 +75,7 @@ impl Receipts {
 
     /// Probes a follower from its last receipt after messages were lost. Returns false if raft must handle the loss. Raft
     /// goes back to the last acknowledgement, which can be so old that it would send a snapshot.
-    pub fn rewind(&mut self, raft: &mut RaftNode, follower: u64) -> bool {
+    pub(crate) fn rewind(&mut self, raft: &mut RaftNode, follower: u64) -> bool {
         let streams = raft
             .peer(follower)
             .is_some_and(|peer| peer.state == ProgressState::Replicate);

@@ -12,13 +12,13 @@ use raft::eraftpb::Message;
 use crate::consensus::raft_node::RaftNode;
 
 #[derive(Default)]
-pub struct Rejections {
+pub(crate) struct Rejections {
     /// For each follower, the term and its matched index when a rejection was last ignored.
     ignored: BTreeMap<u64, (u64, u64)>,
 }
 
 impl Rejections {
-    pub fn is_late(&mut self, raft: &RaftNode, response: &Message) -> bool {
+    pub(crate) fn is_late(&mut self, raft: &RaftNode, response: &Message) -> bool {
         if !response.reject || !raft.is_leader() || response.term != raft.term() {
             return false;
         }

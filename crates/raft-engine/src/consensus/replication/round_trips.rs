@@ -31,7 +31,7 @@ const PERIOD_TICKS: u64 = 600;
 /// Limits for the concurrent rounds of reads. With one, a read that just misses a round waits for two. Between the limits
 /// there is one more for each [`FAR`] of the round trip, so the rate of messages does not depend on the distance.
 const READ_ROUNDS_MIN: usize = 2;
-pub const READ_ROUNDS_MAX: usize = 128;
+pub(crate) const READ_ROUNDS_MAX: usize = 128;
 
 struct Follower {
     /// The smallest sample of this period and of the previous one.
@@ -51,11 +51,11 @@ impl Follower {
     }
 }
 
-pub struct RoundTrips {
+pub(crate) struct RoundTrips {
     /// Whether this member saves round trips at all.
-    pub is_enabled: bool,
+    pub(crate) is_enabled: bool,
     /// Time since the start of the engine.
-    pub now: Duration,
+    pub(crate) now: Duration,
     /// A leader's followers that have responded in this term.
     followers: BTreeMap<u64, Follower>,
     /// A follower's round trip to its leader, and whether it may send term queries.
@@ -74,12 +74,12 @@ impl Default for RoundTrips {
 }
 
 impl RoundTrips {
-    pub fn leader_changed(&mut self) {
+    pub(crate) fn leader_changed(&mut self) {
         self.followers.clear();
         self.advice = None;
     }
 
-    pub fn tick(&mut self, raft: &RaftNode) {
+    pub(crate) fn tick(&mut self, raft: &RaftNode) {
         self.followers.retain(|id, _| raft.peer(*id).is_some());
         if raft.now().is_multiple_of(PERIOD_TICKS) {
             for follower in self.followers.values_mut() {
@@ -90,7 +90,7 @@ impl RoundTrips {
     }
 
     /// Returns the followers for which a grant saves more than it costs: reads wait for the sync of granted entries.
-    pub fn gaining_from_grants(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn gaining_from_grants(&self) -> impl Iterator<Item = u64> {
         let gains = |it: &Follower| {
             self.is_enabled && it.takes_part && it.round_trip() >= FAR && it.delay <= 2 * it.round_trip()
         };
@@ -98,22 +98,22 @@ impl RoundTrips {
     }
 
     /// Returns this follower's round trip to its leader, or zero if it is short or unknown.
-    pub fn to_leader(&self) -> Duration {
+    pub(crate) fn to_leader(&self) -> Duration {
         self.advice.map_or(Duration::ZERO, |(round_trip, _)| round_trip)
     }
 
     /// Returns this leader's round trip to a follower, or zero if it is unknown.
-    pub fn to_follower(&self, id: u64) -> Duration {
+    pub(crate) fn to_follower(&self, id: u64) -> Duration {
         self.followers
             .get(&id)
             .map_or(Duration::ZERO, Follower::round_trip)
     }
 
-    pub fn may_query_terms(&self) -> bool {
+    pub(crate) fn may_query_terms(&self) -> bool {
         self.is_enabled && self.advice.is_some_and(|(_, may_query)| may_query)
     }
 
-    pub fn read_rounds_max(&self) -> usize {
+    pub(crate) fn read_rounds_max(&self) -> usize {
         let as_leader = || self.followers.values().map(Follower::round_trip).min();
         let round_trip = self.advice.map(|(it, _)| it).or_else(as_leader);
         let further = round_trip.map_or(0, |it| (it.as_micros() / FAR.as_micros()) as usize);
@@ -121,7 +121,7 @@ impl RoundTrips {
     }
 
     /// Adds this module's fields to a heartbeat or its response. `read_round` comes back with the response.
-    pub fn stamp(&self, raft: &RaftNode, read_round: u64, message: &mut Message) {
+    pub(crate) fn stamp(&self, raft: &RaftNode, read_round: u64, message: &mut Message) {
         match message.get_msg_type() {
             MessageType::MsgHeartbeat => {
                 let context = [read_round, self.now.as_micros() as u64].map(u64::to_be_bytes);
@@ -148,7 +148,7 @@ impl RoundTrips {
     }
 
     /// Call after raft has processed the heartbeat, with its term and `reject_hint`.
-    pub fn read_heartbeat(&mut self, raft: &RaftNode, term: u64, hint: u64) {
+    pub(crate) fn read_heartbeat(&mut self, raft: &RaftNode, term: u64, hint: u64) {
         if term == raft.term() && !raft.is_leader() {
             let round_trip = ROUND_TRIP_UNIT * u32::from((hint >> ROUND_TRIP_SHIFT) as u16);
             self.advice = Some((round_trip, hint & MAY_QUERY_TERMS != 0));
@@ -157,7 +157,12 @@ impl RoundTrips {
 
     /// Takes a sample from the response to a heartbeat of this leader, and returns the round of reads in it. `delay` is
     /// the expected duration of the follower's syncs and applies.
-    pub fn read_response(&mut self, raft: &RaftNode, response: &Message, delay: Duration) -> Option<u64> {
+    pub(crate) fn read_response(
+        &mut self,
+        raft: &RaftNode,
+        response: &Message,
+        delay: Duration,
+    ) -> Option<u64> {
         let is_current =
             raft.is_leader() && response.term == raft.term() && raft.peer(response.from).is_some();
         let (true, ([round, sent], [])) = (is_current, response.context.as_chunks()) else {

@@ -32,7 +32,6 @@ pub struct InlineWork(Option<Arc<Shared>>);
 
 impl InlineWork {
     /// How many threads can block in [`InlineWork::run`] for one engine at a time: one for each worker.
-    #[doc(hidden)]
     pub const BLOCKED_THREADS_MAX: usize = Worker::ALL.len();
 
     /// Runs `calls` to an engine, which must not block, and returns the work that they have left to this thread.

@@ -31,7 +31,7 @@ impl<T> Default for Queue<T> {
 
 impl<T> Queue<T> {
     /// Adds an item, or drops it if the queue is closed.
-    pub fn push(&self, item: T) {
+    pub(crate) fn push(&self, item: T) {
         let mut state = self.state.lock();
         if !state.closed {
             state.items.push(item);
@@ -40,7 +40,7 @@ impl<T> Queue<T> {
     }
 
     /// Blocks until there are items and takes all of them. Returns `None` once the queue is closed and empty.
-    pub fn take(&self) -> Option<Vec<T>> {
+    pub(crate) fn take(&self) -> Option<Vec<T>> {
         let mut state = self.state.lock();
         while state.items.is_empty() && !state.closed {
             #[cfg(feature = "shuttle")]
@@ -57,23 +57,23 @@ impl<T> Queue<T> {
     }
 
     /// Takes all queued items without blocking.
-    pub fn try_take(&self) -> Vec<T> {
+    pub(crate) fn try_take(&self) -> Vec<T> {
         mem::take(&mut self.state.lock().items)
     }
 
     /// Returns whether the queue is empty.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.state.lock().items.is_empty()
     }
 
     /// Closes the queue. Queued items can still be taken.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         self.state.lock().closed = true;
         self.wake.notify_all();
     }
 
     /// Closes the queue and drops the queued items.
-    pub fn close_and_drain(&self) {
+    pub(crate) fn close_and_drain(&self) {
         let items = {
             let mut state = self.state.lock();
             state.closed = true;

@@ -62,7 +62,7 @@ pub(crate) struct Guard {
 }
 
 impl Guard {
-    pub fn new(
+    pub(crate) fn new(
         own: Profile,
         history: History,
         absences: Absences,
@@ -93,48 +93,48 @@ impl Guard {
     }
 
     /// Makes the history record this digest of `--initial-cluster` as soon as the member has a quorum.
-    pub fn with_listed(self, listed: u32) -> Guard {
+    pub(crate) fn with_listed(self, listed: u32) -> Guard {
         Guard {
             listed: Some(listed),
             ..self
         }
     }
 
-    pub fn profile(&self) -> &Profile {
+    pub(crate) fn profile(&self) -> &Profile {
         &self.own
     }
 
-    pub fn history(&self) -> &History {
+    pub(crate) fn history(&self) -> &History {
         &self.history
     }
 
-    pub fn absences(&self) -> &Absences {
+    pub(crate) fn absences(&self) -> &Absences {
         &self.witness.absences
     }
 
     /// Returns the time of day of the last view, in milliseconds.
-    pub fn time_of_day(&self) -> u64 {
+    pub(crate) fn time_of_day(&self) -> u64 {
         self.witness.now()
     }
 
     /// Returns the term of the last applied entry. Two histories can part only at an election.
-    pub fn term(&self) -> u64 {
+    pub(crate) fn term(&self) -> u64 {
         self.term
     }
 
-    pub fn is_held_back(&self) -> bool {
+    pub(crate) fn is_held_back(&self) -> bool {
         self.founder.is_held_back() && self.own.status.has_heard
     }
 
     /// Returns the peer URLs of the initial members without which the bootstrap cannot begin.
-    pub fn missing_founders(&self) -> Vec<String> {
+    pub(crate) fn missing_founders(&self) -> Vec<String> {
         let missing: BTreeSet<u64> = self.founder.missing().collect();
         let members = self.own.peers().filter(|member| missing.contains(&member.id.0));
         members.map(|member| member.peer_urls.join(",")).collect()
     }
 
     /// Takes note of the applied state, and of the connections.
-    pub fn set_view(&mut self, view: &NodeView, is_connected: &dyn Fn(MemberId) -> bool) {
+    pub(crate) fn set_view(&mut self, view: &NodeView, is_connected: &dyn Fn(MemberId) -> bool) {
         self.founder.set_view(founder_view(view));
         // A member that joins passes through earlier lists, which lack itself and perhaps all present members.
         let id = MemberId(self.own.record().member);
@@ -215,7 +215,7 @@ impl Guard {
     }
 
     /// Lets time pass.
-    pub fn tick(&mut self, now: Duration) {
+    pub(crate) fn tick(&mut self, now: Duration) {
         self.contacts.expire(now);
         if now >= self.held_until {
             self.founder.forget_calls();
@@ -260,7 +260,7 @@ impl Guard {
 
     /// Handles the response from the peer URL of a target, to a request from the time of day `sent`. Returns the number of
     /// a process that must yield if this cluster confirms its quorum, see [`Guard::on_quorum`].
-    pub fn on_response(
+    pub(crate) fn on_response(
         &mut self,
         target: &Target,
         url: String,
@@ -286,32 +286,32 @@ impl Guard {
     }
 
     /// Handles a read barrier that began after the response of this process.
-    pub fn on_quorum(&mut self, process: u64) {
+    pub(crate) fn on_quorum(&mut self, process: u64) {
         self.witness.on_quorum(process);
         self.sync();
     }
 
     /// Forgets the responses of a target that no longer responds.
-    pub fn on_silence(&mut self, target: &Target) {
+    pub(crate) fn on_silence(&mut self, target: &Target) {
         self.contacts.forget(&target.urls);
         self.sync();
     }
 
     /// Handles a target whose machine is reachable, and runs no process with data.
-    pub fn on_vacancy(&mut self, target: &Target) {
+    pub(crate) fn on_vacancy(&mut self, target: &Target) {
         self.witness.on_vacancy(target.id);
         self.on_silence(target);
     }
 
     /// Handles the choice that an operator has made in this data directory.
-    pub fn on_kept(&mut self, kept: Kept) {
+    pub(crate) fn on_kept(&mut self, kept: Kept) {
         self.history.choices.merge(&kept.choices);
         self.kept = Some(kept);
         self.sync();
     }
 
     /// Handles the profile that another member has sent.
-    pub fn on_call(&mut self, other: Profile, now: Duration) {
+    pub(crate) fn on_call(&mut self, other: Profile, now: Duration) {
         self.learn(&other, false, now);
         let listed = self
             .own
@@ -328,12 +328,12 @@ impl Guard {
 
     /// Handles the profile that a promoted member has left in the backup's destination.
     #[seeded_bug(PromotionBug::MarkIgnored, return)]
-    pub fn on_mark(&mut self, other: &Profile) {
+    pub(crate) fn on_mark(&mut self, other: &Profile) {
         self.mark = Some(other.clone());
     }
 
     /// Handles a rejected request of a member with this cluster's ID.
-    pub fn on_rejected_request(&mut self, member: u64, now: Duration) {
+    pub(crate) fn on_rejected_request(&mut self, member: u64, now: Duration) {
         self.founder.on_call(member);
         self.held_until = now + Objection::Lasting.lifetime();
         self.sync();
@@ -376,14 +376,14 @@ impl Guard {
     }
 
     /// Opens the gate for the members that were accepted since the last call.
-    pub fn admit(&mut self) {
+    pub(crate) fn admit(&mut self) {
         for (member, process) in self.accepted.drain(..) {
             self.gate.admit(member, process);
         }
     }
 
     /// Returns the reason to stop, if there is one.
-    pub fn conflict(&self) -> Option<Conflict> {
+    pub(crate) fn conflict(&self) -> Option<Conflict> {
         let (responses, callers): (Vec<_>, Vec<_>) = (
             self.contacts.responses().collect(),
             self.contacts.callers().collect(),
@@ -397,12 +397,12 @@ impl Guard {
     }
 
     /// Returns the other histories that have this cluster's addresses, or list this member's.
-    pub fn problem(&self) -> Problem {
+    pub(crate) fn problem(&self) -> Problem {
         self.contacts.problem(&self.own)
     }
 
     /// Describes this history and those others.
-    pub fn rivals(&self) -> Rivals {
+    pub(crate) fn rivals(&self) -> Rivals {
         let peers = self
             .contacts
             .responses()

@@ -11,23 +11,23 @@ const CHOICE_CALLS_MS: u64 = 600_000;
 /// A member whose address must be asked.
 #[derive(Clone)]
 pub(crate) struct Target {
-    pub id: MemberId,
-    pub urls: Vec<String>,
+    pub(crate) id: MemberId,
+    pub(crate) urls: Vec<String>,
     /// Whether it is another member of this cluster.
-    pub is_peer: bool,
+    pub(crate) is_peer: bool,
     /// Whether it gets this member's profile. Otherwise it is only observed.
-    pub is_told: bool,
+    pub(crate) is_told: bool,
     /// Whether silence at its address must be examined, see [`Guard::on_vacancy`].
-    pub is_watched: bool,
+    pub(crate) is_watched: bool,
     /// Whether a process without data at its address must hear from this member.
-    pub is_called: bool,
+    pub(crate) is_called: bool,
     /// Whether a process with its ID has called from another address. A connection then says nothing about `urls`.
-    pub has_moved: bool,
+    pub(crate) has_moved: bool,
 }
 
 impl Guard {
     /// Returns the members to ask.
-    pub fn targets(&self) -> Vec<Target> {
+    pub(crate) fn targets(&self) -> Vec<Target> {
         let id = self.own.record().member;
         // Until a forced cluster has its size again, the machines that it has lost may return without data.
         let is_short = self.own.members.len() < self.history.size_before_force;

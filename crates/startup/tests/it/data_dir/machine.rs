@@ -18,17 +18,17 @@ use std::time::Duration;
 use storage::Backend;
 use tempfile::TempDir;
 
-pub const IDENTITY: startup::data_dir::Identity = startup::data_dir::Identity {
+pub(super) const IDENTITY: startup::data_dir::Identity = startup::data_dir::Identity {
     member: MemberId(1),
     cluster: ClusterId(77),
 };
 
 /// Kind and data of an entry.
-pub type Payload = (u8, Bytes);
+pub(super) type Payload = (u8, Bytes);
 
 /// The acknowledged state of the cluster, and the place of the log.
 #[derive(Clone)]
-pub struct Facts {
+pub(super) struct Facts {
     pub keys: BTreeSet<Vec<u8>>,
     pub cluster: Cluster,
     /// Relative to the machine's root. The data directory is `volume/data`.
@@ -37,13 +37,13 @@ pub struct Facts {
     pub counter: u64,
 }
 
-pub struct Machine {
+pub(super) struct Machine {
     pub root: TempDir,
     pub facts: Facts,
 }
 
 impl Machine {
-    pub fn new() -> Machine {
+    pub(super) fn new() -> Machine {
         let facts = Facts {
             keys: BTreeSet::new(),
             cluster: Cluster::new(IDENTITY.cluster),
@@ -56,7 +56,7 @@ impl Machine {
     }
 
     /// Returns the paths of all files, with their contents.
-    pub fn files(&self) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
+    pub(super) fn files(&self) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
         let (mut files, mut pending) = (BTreeMap::new(), vec![self.root.path().to_owned()]);
         while let Some(path) = pending.pop() {
             let entries = fs::read_dir(&path).into_iter().flatten();
@@ -66,20 +66,20 @@ impl Machine {
         files
     }
 
-    pub fn data_dir(&self) -> PathBuf {
+    pub(super) fn data_dir(&self) -> PathBuf {
         self.root.path().join("volume/data")
     }
 
-    pub fn member(&self, path: &str) -> PathBuf {
+    pub(super) fn member(&self, path: &str) -> PathBuf {
         self.data_dir().join("member").join(path)
     }
 
-    pub fn wal_dir(&self) -> PathBuf {
+    pub(super) fn wal_dir(&self) -> PathBuf {
         self.root.path().join(self.facts.wal_dir)
     }
 
     /// Checks a member that has replayed its log.
-    pub fn assert_complete(&self, machine: &StateMachine) {
+    pub(super) fn assert_complete(&self, machine: &StateMachine) {
         let mut keys = BTreeSet::new();
         let view = machine.applied_state().store.view();
         let scanned = view.scan(&KeyRange::all(), &mut |kv| {
@@ -91,7 +91,7 @@ impl Machine {
     }
 
     /// Returns the first entries of a cluster with three members.
-    pub fn found(&mut self) -> Vec<Payload> {
+    pub(super) fn found(&mut self) -> Vec<Payload> {
         let mut entries: Vec<_> = (0..3).map(|_| self.add_member()).collect();
         let ver = Version::new(3, 7).to_string();
         entries.push(request(Request::ClusterVersionSet(ClusterVersionSetRequest {
@@ -100,7 +100,7 @@ impl Machine {
         entries
     }
 
-    pub fn put(&mut self) -> Payload {
+    pub(super) fn put(&mut self) -> Payload {
         self.facts.counter += 1;
         let key = format!("key{}", self.facts.counter).into_bytes();
         self.facts.keys.insert(key.clone());
@@ -131,7 +131,7 @@ impl Machine {
         (1, encoded.encode_to_vec().into())
     }
 
-    pub fn configuration(&self) -> Configuration {
+    pub(super) fn configuration(&self) -> Configuration {
         let cluster = &self.facts.cluster;
         Configuration {
             voters: cluster.voters().map(|member| member.id.0).collect(),
@@ -157,7 +157,7 @@ fn request(request: Request) -> Payload {
 
 /// `raftpb.ConfChange`.
 #[derive(Clone, PartialEq, Message)]
-pub struct ConfChange {
+pub(super) struct ConfChange {
     #[prost(int32, tag = "2")]
     pub kind: i32,
     #[prost(uint64, tag = "3")]
@@ -166,7 +166,7 @@ pub struct ConfChange {
     pub context: Bytes,
 }
 
-pub fn state_machine(backend: Arc<dyn Backend>) -> StateMachine {
+pub(super) fn state_machine(backend: Arc<dyn Backend>) -> StateMachine {
     let options = state_machine::Options {
         cluster: IDENTITY.cluster,
         quota_bytes: None,
@@ -179,7 +179,7 @@ pub fn state_machine(backend: Arc<dyn Backend>) -> StateMachine {
 }
 
 /// Copies the files of a directory.
-pub fn copy_files(from: &Path, to: &Path) {
+pub(super) fn copy_files(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
         fs::copy(entry.path(), to.join(entry.file_name())).unwrap();

@@ -16,7 +16,7 @@ use storage::memory::MemoryBackend;
 use storage::{Backend, Batch, ColumnFamily, Sizes, Snapshot};
 use wal::{Entry, Record, Wal};
 
-pub fn open(host: &Machine) -> startup::data_dir::Result<DataDir> {
+pub(super) fn open(host: &Machine) -> startup::data_dir::Result<DataDir> {
     DataDir::open(Options {
         data_dir: &host.data_dir(),
         wal_dir: Some(&host.wal_dir()),
@@ -25,16 +25,16 @@ pub fn open(host: &Machine) -> startup::data_dir::Result<DataDir> {
     })
 }
 
-pub fn take_over(host: &Machine) -> startup::data_dir::Result<Owned> {
+pub(super) fn take_over(host: &Machine) -> startup::data_dir::Result<Owned> {
     open(host)?.take_over(IDENTITY, false)
 }
 
-pub fn revert(host: &Machine) -> startup::data_dir::Result<Option<Version>> {
+pub(super) fn revert(host: &Machine) -> startup::data_dir::Result<Option<Version>> {
     open(host)?.revert()
 }
 
 /// Returns a directory of etcd whose database has some writes.
-pub fn etcd_directory(writes: usize) -> Machine {
+pub(super) fn etcd_directory(writes: usize) -> Machine {
     let mut host = Machine::new();
     let mut quorate = Quorate::start(&mut host);
     quorate.append((0..writes).map(|_| host.put()).collect());
@@ -45,7 +45,7 @@ pub fn etcd_directory(writes: usize) -> Machine {
 }
 
 /// A running member. Dropping it is a kill.
-pub struct Quorate {
+pub(super) struct Quorate {
     wal: Wal,
     term: u64,
     backend: Arc<dyn Backend>,
@@ -54,7 +54,7 @@ pub struct Quorate {
 
 impl Quorate {
     /// Starts this version.
-    pub fn start(host: &mut Machine) -> Quorate {
+    pub(super) fn start(host: &mut Machine) -> Quorate {
         let mut owned = take_over(host).unwrap();
         let quorate = Quorate::start_node(host);
         owned.record_log().unwrap();
@@ -62,7 +62,7 @@ impl Quorate {
     }
 
     /// Starts a version without the placeholder. It imports the same data, and leaves `member/snap/db` as it is.
-    pub fn start_without_placeholder(host: &mut Machine) -> Quorate {
+    pub(super) fn start_without_placeholder(host: &mut Machine) -> Quorate {
         let database = host.member("snap/db");
         let before = fs::read(&database);
         drop(take_over(host).unwrap());
@@ -122,11 +122,11 @@ impl Quorate {
         quorate
     }
 
-    pub fn flush(&self) {
+    pub(super) fn flush(&self) {
         self.backend.flush().unwrap();
     }
 
-    pub fn append(&mut self, payloads: Vec<Payload>) {
+    pub(super) fn append(&mut self, payloads: Vec<Payload>) {
         for (kind, data) in payloads {
             let (index, term) = (self.machine.applied().index.0 + 1, self.term);
             let state = HardState {
@@ -198,7 +198,7 @@ fn number_store(host: &Machine) -> PathBuf {
     numbered
 }
 
-pub fn open_store(dir: &Path) -> storage::Result<Arc<dyn Backend>> {
+pub(super) fn open_store(dir: &Path) -> storage::Result<Arc<dyn Backend>> {
     let memory = MemoryBackend::open(dir)?;
     fs::create_dir_all(dir).unwrap();
     let dir = dir.to_owned();

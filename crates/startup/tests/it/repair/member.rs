@@ -12,9 +12,9 @@ use storage::memory::MemoryBackend;
 use storage::{Backend, Batch, ColumnFamily, Error, Pace, Result, Sizes, Snapshot, Verified};
 use wal::{MemoryDir, Metadata, Record, SnapshotMarker, Wal};
 
-pub const IDENTITY: (u64, u64) = (7, 9);
+pub(super) const IDENTITY: (u64, u64) = (7, 9);
 /// The log has the entries after `MARKER` up to `LAST`, all of term 2.
-pub const MARKER: u64 = 10;
+pub(super) const MARKER: u64 = 10;
 const LAST: u64 = 20;
 const STATE: HardState = HardState {
     term: 4,
@@ -26,7 +26,7 @@ const STATE: HardState = HardState {
 const ROTTEN: &str = "rotten";
 
 /// Writes a store at an index and a term.
-pub fn write_store(dir: &Path, (index, term): (u64, u64), is_rotten: bool) {
+pub(super) fn write_store(dir: &Path, (index, term): (u64, u64), is_rotten: bool) {
     let (store, mut batch) = (MemoryBackend::new(), Batch::new());
     let (index, term, configuration) = (LogIndex(index), Term(term), Bytes::new());
     ConsistentIndex {
@@ -42,7 +42,7 @@ pub fn write_store(dir: &Path, (index, term): (u64, u64), is_rotten: bool) {
     }
 }
 
-pub fn position_of(dir: &Path) -> Option<(u64, u64)> {
+pub(super) fn position_of(dir: &Path) -> Option<(u64, u64)> {
     let applied = ConsistentIndex::load(&*MemoryBackend::open(dir).ok()?.snapshot().ok()?).ok()?;
     (applied.index.0 > 0).then_some((applied.index.0, applied.term.0))
 }
@@ -89,14 +89,14 @@ fn opener() -> StoreOpener {
 }
 
 /// The disks of a member.
-pub struct Member {
+pub(super) struct Member {
     pub dir: tempfile::TempDir,
     pub log: MemoryDir,
 }
 
 impl Member {
     /// Creates a member whose store is at index 12, with the files of an earlier repair and of an operator.
-    pub fn new(is_store_damaged: bool) -> Member {
+    pub(super) fn new(is_store_damaged: bool) -> Member {
         let member = Member {
             dir: tempfile::tempdir().unwrap(),
             log: MemoryDir::new(),
@@ -136,11 +136,11 @@ impl Member {
         member
     }
 
-    pub fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join("member").join(name)
     }
 
-    pub fn site(&self) -> MemberFiles {
+    pub(super) fn site(&self) -> MemberFiles {
         MemberFiles::new(self.dir.path(), Arc::new(self.log.clone()), opener()).with_segment_bytes(4096)
     }
 }

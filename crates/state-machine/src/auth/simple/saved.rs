@@ -37,7 +37,6 @@ const PAGES_FIELD: u32 = 6;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of logins in a cluster must find.
-    #[doc(hidden)]
     #[non_exhaustive]
     pub enum SavingBug {
         /// A token that expired during an outage works afterwards.
@@ -78,7 +77,6 @@ struct FileMessage {
 }
 
 /// Why a member cannot use its saved tokens.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
 pub enum UnusableTokens {
@@ -98,7 +96,6 @@ pub enum UnusableTokens {
 
 /// A member's applied state at one moment. The auth revision must be read after the lineage, and the time of day before
 /// the monotonic time.
-#[doc(hidden)]
 pub struct Moment {
     /// The history of the applied entries.
     pub lineage: Lineage,
@@ -111,7 +108,6 @@ pub struct Moment {
 }
 
 /// Decides what one member saves, when it does, and what it believes after a start. The caller reads and writes the file.
-#[doc(hidden)]
 pub struct SavedTokens {
     sharing: TokenSharing,
     phase: Mutex<Phase>,

@@ -30,7 +30,6 @@ const INSERTIONS_PER_ANNOUNCEMENT: u64 = IDLE_TOKENS_MAX as u64 / 8;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of logins in a cluster must find.
-    #[doc(hidden)]
     #[non_exhaustive]
     pub enum SharingBug {
         /// Members keep each other's unused tokens alive.
@@ -104,7 +103,6 @@ impl SimpleTokens {
 }
 
 /// One member's side of the protocol.
-#[doc(hidden)]
 #[derive(Clone)]
 pub struct TokenSharing {
     pub(super) tokens: Arc<SimpleTokens>,
@@ -112,7 +110,6 @@ pub struct TokenSharing {
 }
 
 /// The progress of a round.
-#[doc(hidden)]
 pub struct Round {
     started: Duration,
     applied: u64,

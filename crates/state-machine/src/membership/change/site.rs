@@ -50,7 +50,7 @@ impl SiteChange {
     }
 
     /// Returns the revision with which a store at `current` continues after [`SiteChange::RaiseRevision`] to `lowest`.
-    pub fn raised(current: Revision, lowest: Revision) -> Revision {
+    pub(crate) fn raised(current: Revision, lowest: Revision) -> Revision {
         Revision(current.0.saturating_add(crate::membership::next_revision::MARGIN)).max(lowest)
     }
 }

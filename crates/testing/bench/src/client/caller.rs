@@ -7,19 +7,23 @@ use crate::{Error, Result};
 use prost::Message;
 
 /// A connection for one call at a time.
-pub struct Caller {
+pub(crate) struct Caller {
     event_loop: EventLoop,
 }
 
 impl Caller {
     /// Connects to one endpoint.
-    pub fn connect(endpoint: &str) -> Result<Caller> {
+    pub(crate) fn connect(endpoint: &str) -> Result<Caller> {
         let event_loop = EventLoop::connect(&[endpoint.to_owned()], 1, Windows::WIDE)?;
         Ok(Caller { event_loop })
     }
 
     /// Sends a request and returns its response.
-    pub fn call<R: Message + Default>(&mut self, path: &'static str, request: &impl Message) -> Result<R> {
+    pub(crate) fn call<R: Message + Default>(
+        &mut self,
+        path: &'static str,
+        request: &impl Message,
+    ) -> Result<R> {
         let mut response = None;
         self.stream(path, request, |message| response = Some(R::decode(message)))?;
         match response {
@@ -29,7 +33,7 @@ impl Caller {
     }
 
     /// Sends a request and passes every message to `each` until the server ends the call.
-    pub fn stream(
+    pub(crate) fn stream(
         &mut self,
         path: &'static str,
         request: &impl Message,

@@ -13,7 +13,7 @@ const READ_BYTES: usize = 256 * 1024;
 const WAIT_MAX: Nanos = 20_000_000;
 
 /// Calls that a thread makes with its connections.
-pub trait Load {
+pub(crate) trait Load {
     /// Begins the first calls.
     fn start(&mut self, event_loop: &mut EventLoop, now: Nanos);
     /// Handles a message of the call with this tag.
@@ -28,7 +28,7 @@ pub trait Load {
 
 /// Identifies a call by its connection, its stream and its tag.
 #[derive(Clone, Copy, Debug)]
-pub struct At {
+pub(crate) struct At {
     pub connection: usize,
     pub stream: u32,
     pub tag: u64,
@@ -42,7 +42,7 @@ struct SocketState {
 }
 
 /// Event loop with its connections.
-pub struct EventLoop {
+pub(crate) struct EventLoop {
     poll: Poll,
     sockets: Vec<SocketState>,
     buffer: Vec<u8>,
@@ -50,7 +50,7 @@ pub struct EventLoop {
 
 impl EventLoop {
     /// Opens `count` connections, distributed over the endpoints.
-    pub fn connect(endpoints: &[String], count: usize, windows: Windows) -> io::Result<EventLoop> {
+    pub(crate) fn connect(endpoints: &[String], count: usize, windows: Windows) -> io::Result<EventLoop> {
         let mut event_loop = EventLoop {
             poll: Poll::new()?,
             sockets: Vec::new(),
@@ -63,7 +63,7 @@ impl EventLoop {
     }
 
     /// Opens another connection and returns its number.
-    pub fn add(&mut self, endpoint: &str, windows: Windows) -> io::Result<usize> {
+    pub(crate) fn add(&mut self, endpoint: &str, windows: Windows) -> io::Result<usize> {
         let (authority, address) = super::resolve(endpoint)?;
         let failed = |error: io::Error| io::Error::new(error.kind(), format!("{endpoint}: {error}"));
         let socket =
@@ -85,12 +85,12 @@ impl EventLoop {
     }
 
     /// Returns the number of connections.
-    pub fn connections(&self) -> usize {
+    pub(crate) fn connections(&self) -> usize {
         self.sockets.len()
     }
 
     /// Begins a call, see [`Connection::call`].
-    pub fn call(
+    pub(crate) fn call(
         &mut self,
         connection: usize,
         path: &'static str,
@@ -107,24 +107,24 @@ impl EventLoop {
     }
 
     /// Sends another message of a call.
-    pub fn send(&mut self, at: At, message: &[u8]) {
+    pub(crate) fn send(&mut self, at: At, message: &[u8]) {
         self.sockets[at.connection]
             .connection
             .send(at.stream, message, false);
     }
 
     /// Cancels a call.
-    pub fn cancel(&mut self, at: At) {
+    pub(crate) fn cancel(&mut self, at: At) {
         self.sockets[at.connection].connection.cancel(at.stream);
     }
 
     /// Stops reading from a connection, so that the server's buffers fill up.
-    pub fn stop_reading(&mut self, connection: usize) {
+    pub(crate) fn stop_reading(&mut self, connection: usize) {
         self.sockets[connection].reading_stopped = true;
     }
 
     /// Runs the load until it is finished or `stop` returns true.
-    pub fn run(&mut self, load: &mut impl Load, stop: impl Fn() -> bool) -> io::Result<()> {
+    pub(crate) fn run(&mut self, load: &mut impl Load, stop: impl Fn() -> bool) -> io::Result<()> {
         let mut events = Events::with_capacity(1024);
         load.start(self, clock::now());
         loop {

@@ -1,26 +1,26 @@
 //! Paths of etcd's methods, and a protobuf reader that finds single fields without decoding the whole response.
 
 /// Paths of the methods.
-pub mod method {
-    pub const RANGE: &str = "/etcdserverpb.KV/Range";
-    pub const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
-    pub const PUT: &str = "/etcdserverpb.KV/Put";
-    pub const TXN: &str = "/etcdserverpb.KV/Txn";
-    pub const DELETE_RANGE: &str = "/etcdserverpb.KV/DeleteRange";
-    pub const COMPACT: &str = "/etcdserverpb.KV/Compact";
-    pub const WATCH: &str = "/etcdserverpb.Watch/Watch";
-    pub const LEASE_GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
-    pub const LEASE_KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
-    pub const STATUS: &str = "/etcdserverpb.Maintenance/Status";
-    pub const DEFRAGMENT: &str = "/etcdserverpb.Maintenance/Defragment";
-    pub const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
-    pub const LOCK: &str = "/v3lockpb.Lock/Lock";
-    pub const UNLOCK: &str = "/v3lockpb.Lock/Unlock";
+pub(crate) mod method {
+    pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";
+    pub(crate) const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
+    pub(crate) const PUT: &str = "/etcdserverpb.KV/Put";
+    pub(crate) const TXN: &str = "/etcdserverpb.KV/Txn";
+    pub(crate) const DELETE_RANGE: &str = "/etcdserverpb.KV/DeleteRange";
+    pub(crate) const COMPACT: &str = "/etcdserverpb.KV/Compact";
+    pub(crate) const WATCH: &str = "/etcdserverpb.Watch/Watch";
+    pub(crate) const LEASE_GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
+    pub(crate) const LEASE_KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
+    pub(crate) const STATUS: &str = "/etcdserverpb.Maintenance/Status";
+    pub(crate) const DEFRAGMENT: &str = "/etcdserverpb.Maintenance/Defragment";
+    pub(crate) const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
+    pub(crate) const LOCK: &str = "/v3lockpb.Lock/Lock";
+    pub(crate) const UNLOCK: &str = "/v3lockpb.Lock/Unlock";
 }
 
 /// A field of a message: its number and value.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Field<'a> {
+pub(crate) enum Field<'a> {
     /// An integer.
     Varint(u32, u64),
     /// Bytes, a string or a message.
@@ -28,7 +28,7 @@ pub enum Field<'a> {
 }
 
 /// Returns the fields of a message in their order. Ends early if the message is malformed.
-pub fn fields(mut rest: &[u8]) -> impl Iterator<Item = Field<'_>> {
+pub(crate) fn fields(mut rest: &[u8]) -> impl Iterator<Item = Field<'_>> {
     std::iter::from_fn(move || {
         let key = varint(&mut rest)?;
         let number = (key >> 3) as u32;
@@ -46,7 +46,7 @@ pub fn fields(mut rest: &[u8]) -> impl Iterator<Item = Field<'_>> {
 }
 
 /// Returns the first field with this number that contains bytes.
-pub fn bytes(message: &[u8], number: u32) -> Option<&[u8]> {
+pub(crate) fn bytes(message: &[u8], number: u32) -> Option<&[u8]> {
     fields(message).find_map(|field| match field {
         Field::Bytes(found, bytes) if found == number => Some(bytes),
         _ => None,
@@ -54,7 +54,7 @@ pub fn bytes(message: &[u8], number: u32) -> Option<&[u8]> {
 }
 
 /// Returns the integer in the field with this number, or 0 if it is absent, as in protobuf.
-pub fn number(message: &[u8], number: u32) -> i64 {
+pub(crate) fn number(message: &[u8], number: u32) -> i64 {
     fields(message)
         .find_map(|field| match field {
             Field::Varint(found, value) if found == number => Some(value as i64),
@@ -64,7 +64,7 @@ pub fn number(message: &[u8], number: u32) -> i64 {
 }
 
 /// Returns the revision in the header of any response.
-pub fn revision(response: &[u8]) -> i64 {
+pub(crate) fn revision(response: &[u8]) -> i64 {
     bytes(response, 1).map_or(0, |header| number(header, 3))
 }
 

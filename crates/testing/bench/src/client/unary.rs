@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 /// Requests of the clients of one thread. The seed determines operation `number` of a run, regardless of the responses
 /// and of the client that sends it. Only state that a plan keeps per client may differ.
-pub trait Plan: Send {
+pub(crate) trait Plan: Send {
     /// Encodes the next request of an operation into `body`. Returns its method.
     fn request(&mut self, number: u64, client: usize, body: &mut Vec<u8>) -> &'static str;
     /// Handles a response message to the request.
@@ -25,7 +25,7 @@ pub trait Plan: Send {
 
 /// Summary of a response.
 #[derive(Clone, Copy, Debug)]
-pub struct ResponseSummary {
+pub(crate) struct ResponseSummary {
     /// Hash of the parts that must be equal on every server.
     pub hash: u64,
     /// Number of items in the response: keys, leases.
@@ -36,7 +36,7 @@ pub struct ResponseSummary {
 
 impl ResponseSummary {
     /// Returns the summary of a response with one item, which ends the operation.
-    pub fn one(hash: u64) -> ResponseSummary {
+    pub(crate) fn one(hash: u64) -> ResponseSummary {
         ResponseSummary {
             hash,
             items: 1,
@@ -54,7 +54,7 @@ struct Client {
 }
 
 /// The clients of one thread.
-pub struct Unary {
+pub(crate) struct Unary {
     plan: Box<dyn Plan>,
     pace: Pace,
     clients: Vec<Client>,
@@ -73,7 +73,7 @@ pub struct Unary {
 
 /// Measurements of a thread.
 #[derive(Default)]
-pub struct ThreadResult {
+pub(crate) struct ThreadResult {
     /// Measurements of each phase.
     pub tallies: Vec<Tally>,
     /// Hash over all phases.
@@ -83,7 +83,7 @@ pub struct ThreadResult {
 impl Unary {
     /// Creates the clients of thread `thread` of `threads`. `total` is the number of operations over all threads, if it
     /// is limited.
-    pub fn new(
+    pub(crate) fn new(
         plan: Box<dyn Plan>,
         pace: Pace,
         clients: usize,
@@ -115,7 +115,7 @@ impl Unary {
     }
 
     /// Returns the measurements, or the error that has ended the run.
-    pub fn into_result(self) -> Result<ThreadResult, Error> {
+    pub(crate) fn into_result(self) -> Result<ThreadResult, Error> {
         self.fatal_error.map_or(Ok(self.result), Err)
     }
 

@@ -11,7 +11,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// The thread that compacts.
-pub struct Compactor {
+pub(crate) struct Compactor {
     /// Ends the thread when it is dropped.
     stop: SyncSender<()>,
     thread: JoinHandle<Result<()>>,
@@ -19,7 +19,7 @@ pub struct Compactor {
 
 impl Compactor {
     /// Returns `None` if the options ask for no compaction.
-    pub fn start(options: &Options) -> Result<Option<Compactor>> {
+    pub(crate) fn start(options: &Options) -> Result<Option<Compactor>> {
         let Some(interval) = Duration::try_from_secs_f64(options.compact_every)
             .ok()
             .filter(|time| !time.is_zero())
@@ -51,14 +51,14 @@ impl Compactor {
     }
 
     /// Ends the compactions. Fails if one of them has failed.
-    pub fn finish(self) -> Result<()> {
+    pub(crate) fn finish(self) -> Result<()> {
         drop(self.stop);
         self.thread.join().map_err(|_| Error::Thread)?
     }
 }
 
 /// Returns the newest revision.
-pub fn revision(caller: &mut Caller) -> Result<i64> {
+pub(crate) fn revision(caller: &mut Caller) -> Result<i64> {
     let request = RangeRequest {
         key: END.into(),
         ..RangeRequest::default()

@@ -1,7 +1,7 @@
 //! Runs a load: its phases, its pace, and the compactions beside it.
 
-pub mod compactor;
-pub mod pace;
-pub mod phase_clock;
-pub mod progress;
-pub mod runner;
+pub(crate) mod compactor;
+pub(crate) mod pace;
+pub(crate) mod phase_clock;
+pub(crate) mod progress;
+pub(crate) mod runner;

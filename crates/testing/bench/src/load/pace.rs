@@ -5,7 +5,7 @@ use crate::clock::{Nanos, SECOND};
 /// In a closed loop, each client sends after its last response. In an open loop, operations have fixed times regardless
 /// of the server. An operation that has to wait for an idle client is late, and its latency includes that time.
 #[derive(Clone, Debug)]
-pub enum Pace {
+pub(crate) enum Pace {
     /// Closed loop.
     Closed,
     /// Open loop.
@@ -14,7 +14,7 @@ pub enum Pace {
 
 /// Evenly spaced times.
 #[derive(Clone, Debug)]
-pub struct Schedule {
+pub(crate) struct Schedule {
     start: Nanos,
     per_second: f64,
     taken: u64,
@@ -23,7 +23,7 @@ pub struct Schedule {
 impl Pace {
     /// Creates an open loop with `rate` operations per second, or a closed one. Threads share the rate, and their times
     /// are evenly offset.
-    pub fn new(rate: Option<f64>, thread: usize, threads: usize, start: Nanos) -> Pace {
+    pub(crate) fn new(rate: Option<f64>, thread: usize, threads: usize, start: Nanos) -> Pace {
         match rate {
             None => Pace::Closed,
             Some(rate) => Pace::Open(Schedule {
@@ -51,12 +51,12 @@ impl Schedule {
     }
 
     /// Returns the time of the next operation.
-    pub fn next(&self) -> Nanos {
+    pub(crate) fn next(&self) -> Nanos {
         self.start + (self.taken as f64 / self.per_second * SECOND as f64) as Nanos
     }
 
     /// Takes the next operation if it is due. Returns its scheduled time.
-    pub fn take(&mut self, now: Nanos) -> Option<Nanos> {
+    pub(crate) fn take(&mut self, now: Nanos) -> Option<Nanos> {
         let due = self.next();
         (due <= now).then(|| {
             self.taken += 1;

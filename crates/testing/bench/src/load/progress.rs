@@ -3,14 +3,14 @@
 use std::io::{IsTerminal, Write};
 
 /// Progress bar on standard error. Draws nothing if that is not a terminal.
-pub struct Progress {
+pub(crate) struct Progress {
     shown: bool,
     terminal: bool,
 }
 
 impl Progress {
     /// Creates a progress bar without drawing it.
-    pub fn new() -> Progress {
+    pub(crate) fn new() -> Progress {
         Progress {
             shown: false,
             terminal: std::io::stderr().is_terminal(),
@@ -18,7 +18,7 @@ impl Progress {
     }
 
     /// Draws the bar for phase `name`, of which `share` (0 to 1) is done.
-    pub fn show(&mut self, name: &str, share: f64, operations: u64) {
+    pub(crate) fn show(&mut self, name: &str, share: f64, operations: u64) {
         if self.terminal {
             let filled = (share.clamp(0.0, 1.0) * 30.0) as usize;
             let _ = write!(

@@ -20,7 +20,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 /// Definition of a load.
-pub struct Job<'a> {
+pub(crate) struct Job<'a> {
     /// Number of connections, over all threads.
     pub connections: usize,
     /// Number of clients, over all threads.
@@ -35,7 +35,7 @@ pub struct Job<'a> {
 
 impl<'a> Job<'a> {
     /// Creates a job from the options.
-    pub fn new(options: &Options, plan: &'a dyn Fn(usize) -> Box<dyn Plan>) -> Job<'a> {
+    pub(crate) fn new(options: &Options, plan: &'a dyn Fn(usize) -> Box<dyn Plan>) -> Job<'a> {
         Job {
             connections: options.conns,
             clients: options.clients,
@@ -47,7 +47,7 @@ impl<'a> Job<'a> {
 }
 
 /// A running load.
-pub struct LoadRunner {
+pub(crate) struct LoadRunner {
     phase_clock: Arc<PhaseClock>,
     server: Server,
     progress: Progress,
@@ -64,7 +64,7 @@ pub struct LoadRunner {
 impl LoadRunner {
     /// Starts the threads of a load. The first phase of a bounded load begins here, because its operations could be
     /// done before the caller begins one.
-    pub fn start(options: &Options, job: &Job<'_>) -> Result<LoadRunner> {
+    pub(crate) fn start(options: &Options, job: &Job<'_>) -> Result<LoadRunner> {
         let phase_clock = Arc::new(PhaseClock::default());
         let server = Server::new(options);
         let first_start = job.total.map(|_| {
@@ -110,12 +110,12 @@ impl LoadRunner {
     }
 
     /// Runs the load without recording it.
-    pub fn warm_up(&mut self, seconds: f64) -> Result<()> {
+    pub(crate) fn warm_up(&mut self, seconds: f64) -> Result<()> {
         self.wait("warm-up", Some(clock::seconds(seconds)))
     }
 
     /// Runs the load for a time, or until a bounded load is done.
-    pub fn phase(&mut self, name: &str, seconds: f64) -> Result<()> {
+    pub(crate) fn phase(&mut self, name: &str, seconds: f64) -> Result<()> {
         self.during(name, |runner| {
             let time = runner.total.is_none().then(|| clock::seconds(seconds));
             runner.wait(name, time)
@@ -123,7 +123,11 @@ impl LoadRunner {
     }
 
     /// Runs the load while `act` runs.
-    pub fn during<T>(&mut self, name: &str, act: impl FnOnce(&mut LoadRunner) -> Result<T>) -> Result<T> {
+    pub(crate) fn during<T>(
+        &mut self,
+        name: &str,
+        act: impl FnOnce(&mut LoadRunner) -> Result<T>,
+    ) -> Result<T> {
         let (start, before) = match self.first_start.take() {
             Some(first_start) => first_start,
             None => {
@@ -140,7 +144,7 @@ impl LoadRunner {
     }
 
     /// Waits until the time is over or all operations are done.
-    pub fn wait(&mut self, name: &str, time: Option<Nanos>) -> Result<()> {
+    pub(crate) fn wait(&mut self, name: &str, time: Option<Nanos>) -> Result<()> {
         let start = clock::now();
         while self.results.len() < self.threads {
             let passed = clock::now() - start;
@@ -166,7 +170,7 @@ impl LoadRunner {
 
     /// Ends the load and merges the results of its threads. The last phase lasts until its last response. Otherwise,
     /// both its duration and its latencies would omit the pending responses of a stalled server.
-    pub fn finish(mut self) -> Result<Outcome> {
+    pub(crate) fn finish(mut self) -> Result<Outcome> {
         let start = clock::now();
         self.phase_clock.end();
         while self.results.len() < self.threads {
@@ -198,7 +202,7 @@ impl LoadRunner {
 }
 
 /// Runs a warm-up, then one phase.
-pub fn measure(options: &Options, plan: &dyn Fn(usize) -> Box<dyn Plan>) -> Result<Outcome> {
+pub(crate) fn measure(options: &Options, plan: &dyn Fn(usize) -> Box<dyn Plan>) -> Result<Outcome> {
     let compactor = Compactor::start(options)?;
     let mut runner = LoadRunner::start(options, &Job::new(options, plan))?;
     if options.total.is_none() {

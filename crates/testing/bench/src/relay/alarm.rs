@@ -12,7 +12,7 @@ use std::time::Duration;
 const LATENCY_MAX: Duration = Duration::from_micros(150);
 
 /// A timer that expires early by the usual latency of a wake-up. An idle virtual core needs tens of microseconds.
-pub struct Alarm {
+pub(super) struct Alarm {
     timer: OwnedFd,
     /// Due time for which the timer runs, and the time at which it expires.
     armed: Option<(Duration, Duration)>,
@@ -20,7 +20,7 @@ pub struct Alarm {
 }
 
 impl Alarm {
-    pub fn new(registry: &Registry, token: Token) -> io::Result<Alarm> {
+    pub(super) fn new(registry: &Registry, token: Token) -> io::Result<Alarm> {
         let timer = rustix::time::timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?;
         registry.register(&mut SourceFd(&timer.as_raw_fd()), token, Interest::READABLE)?;
         Ok(Alarm {
@@ -31,7 +31,7 @@ impl Alarm {
     }
 
     /// Wakes the thread at this time of [`kernel::now`].
-    pub fn set(&mut self, due: Option<Duration>) -> io::Result<()> {
+    pub(super) fn set(&mut self, due: Option<Duration>) -> io::Result<()> {
         let Some(due) = due.filter(|due| self.armed.is_none_or(|(armed, _)| armed != *due)) else {
             return Ok(());
         };
@@ -46,7 +46,7 @@ impl Alarm {
     }
 
     /// Updates the moving average of the latency.
-    pub fn on_expiry(&mut self) {
+    pub(super) fn on_expiry(&mut self) {
         if let Some((_, expiry)) = self.armed.take() {
             let sample = kernel::now().saturating_sub(expiry).min(LATENCY_MAX);
             self.latency = (self.latency * 7 + sample) / 8;
@@ -54,7 +54,7 @@ impl Alarm {
     }
 
     /// Returns the time up to which work must be done now, because another wake-up would be too late for it.
-    pub fn horizon(&self) -> Duration {
+    pub(super) fn horizon(&self) -> Duration {
         kernel::now() + self.latency
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 const BACKLOG_MAX: usize = 64 << 20;
 
 /// Lane N carries the bytes from socket N to the other one.
-pub struct Connection {
+pub(super) struct Connection {
     sockets: [TcpStream; 2],
     lanes: [Lane; 2],
 }
@@ -36,7 +36,7 @@ struct Lane {
 }
 
 impl Connection {
-    pub fn new(sockets: [TcpStream; 2]) -> Connection {
+    pub(super) fn new(sockets: [TcpStream; 2]) -> Connection {
         Connection {
             sockets,
             lanes: Default::default(),
@@ -44,7 +44,7 @@ impl Connection {
     }
 
     /// Notes what the socket of one side is ready for.
-    pub fn on_event(&mut self, side: usize, event: &Event) {
+    pub(super) fn on_event(&mut self, side: usize, event: &Event) {
         let lane = &mut self.lanes[side];
         lane.is_closing |= event.is_read_closed() || event.is_error();
         lane.is_readable |= event.is_readable() || lane.is_closing;
@@ -54,22 +54,22 @@ impl Connection {
     }
 
     /// Returns the time of the next delivery that waits only for its time.
-    pub fn next_due(&self) -> Option<Duration> {
+    pub(super) fn next_due(&self) -> Option<Duration> {
         let lanes = self.lanes.iter().filter(|lane| !lane.is_blocked);
         lanes.filter_map(|lane| Some(lane.in_flight.front()?.0)).min()
     }
 
-    pub fn has_input(&self) -> bool {
+    pub(super) fn has_input(&self) -> bool {
         self.lanes.iter().any(Lane::has_input)
     }
 
-    pub fn has_ended(&self) -> bool {
+    pub(super) fn has_ended(&self) -> bool {
         let has_ended = |lane: &Lane| lane.is_closed && lane.in_flight.is_empty();
         self.lanes.iter().all(has_ended)
     }
 
     /// Reads once from each socket that has input, so that a long stream does not delay other connections.
-    pub fn receive(&mut self, buffer: &mut [u8], delay: Duration) {
+    pub(super) fn receive(&mut self, buffer: &mut [u8], delay: Duration) {
         for (side, socket) in self.sockets.iter().enumerate() {
             if !self.lanes[side].has_input() {
                 continue;
@@ -96,7 +96,7 @@ impl Connection {
     }
 
     /// Writes the bytes that are due by this time.
-    pub fn deliver(&mut self, horizon: Duration) {
+    pub(super) fn deliver(&mut self, horizon: Duration) {
         for (lane, socket) in self.lanes.iter_mut().zip(self.sockets.iter().rev()) {
             match lane.deliver(socket, horizon) {
                 Ok(()) => {}

@@ -9,7 +9,7 @@ use std::time::Duration;
 const AGE_MAX: Duration = Duration::from_millis(100);
 
 /// Returns the time of the monotonic clock.
-pub fn now() -> Duration {
+pub(super) fn now() -> Duration {
     read(ClockId::Monotonic)
 }
 
@@ -18,7 +18,7 @@ fn read(clock: ClockId) -> Duration {
 }
 
 /// Lets this thread preempt all ordinary ones. Does nothing without `CAP_SYS_NICE`.
-pub fn try_real_time_priority() {
+pub(super) fn try_real_time_priority() {
     // SAFETY: the structure has only integers. The call only reads it.
     unsafe {
         let mut parameters: libc::sched_param = std::mem::zeroed();
@@ -28,7 +28,7 @@ pub fn try_real_time_priority() {
 }
 
 /// Makes the kernel record when packets arrive at a socket.
-pub fn enable_timestamps(socket: &impl AsRawFd) -> io::Result<()> {
+pub(super) fn enable_timestamps(socket: &impl AsRawFd) -> io::Result<()> {
     let on: libc::c_int = 1;
     let (value, length) = ((&raw const on).cast(), size_of_val(&on) as libc::socklen_t);
     // SAFETY: the pointer and the length are those of `on`.
@@ -47,7 +47,7 @@ pub fn enable_timestamps(socket: &impl AsRawFd) -> io::Result<()> {
 }
 
 /// Reads from a socket. Returns the number of bytes, and the time of [`now`] at which the last of them arrived.
-pub fn receive(socket: &impl AsRawFd, buffer: &mut [u8]) -> io::Result<(usize, Duration)> {
+pub(super) fn receive(socket: &impl AsRawFd, buffer: &mut [u8]) -> io::Result<(usize, Duration)> {
     let mut data = libc::iovec {
         iov_base: buffer.as_mut_ptr().cast(),
         iov_len: buffer.len(),

@@ -24,7 +24,7 @@ const STYLE: &str = "text{font:12px system-ui,sans-serif;fill:#24292f}.title{fon
 
 /// The same workload with different numbers of clients.
 #[derive(Debug)]
-pub struct Sweep {
+pub(super) struct Sweep {
     /// Name of the runs without the number of clients, but with that of members: `put/3`.
     pub name: String,
     /// Points of our server and of the other one, by number of clients.
@@ -41,7 +41,7 @@ struct Point {
 }
 
 /// Finds runs whose names differ only in the number of clients at their end.
-pub fn sweeps(rows: &[(String, Rounds, Rounds)]) -> Vec<Sweep> {
+pub(super) fn sweeps(rows: &[(String, Rounds, Rounds)]) -> Vec<Sweep> {
     let mut found: Vec<Sweep> = Vec::new();
     for (name, ours, theirs) in rows {
         let Some((name, clients)) = ours.first().and_then(|outcome| series(name, outcome)) else {
@@ -144,12 +144,12 @@ fn steps(low: i32, high: i32) -> Vec<f64> {
 
 impl Sweep {
     /// Returns the name of the chart's file.
-    pub fn file(&self) -> String {
+    pub(super) fn file(&self) -> String {
         self.name.replace('/', "-of-") + ".svg"
     }
 
     /// Returns the chart.
-    pub fn svg(&self, ours: &str, theirs: &str) -> String {
+    pub(super) fn svg(&self, ours: &str, theirs: &str) -> String {
         let points = || self.points.values().flatten();
         let x = Axis::over(points().map(|point| point.rate), LEFT, WIDTH - RIGHT);
         let latencies = points().flat_map(|point| [point.p50, point.p99]);

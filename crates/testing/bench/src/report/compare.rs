@@ -3,11 +3,11 @@
 use crate::outcome::{CpuCost, Outcome, Phase};
 
 /// Results of one workload on one server, in the order of the rounds.
-pub type Rounds = Vec<Outcome>;
+pub(super) type Rounds = Vec<Outcome>;
 
 /// A metric of a phase, with the direction in which it improves.
 #[derive(Clone, Copy)]
-pub struct Figure {
+pub(super) struct Figure {
     /// Name of the metric.
     pub name: &'static str,
     /// Whether larger values are better.
@@ -28,7 +28,7 @@ fn usage(phase: &Phase, get: fn(&CpuCost) -> f64) -> Option<f64> {
 }
 
 /// The compared metrics, in the order of the report.
-pub const FIGURES: [Figure; 9] = [
+pub(super) const FIGURES: [Figure; 9] = [
     figure("ops/s", true, |phase| Some(phase.rate)),
     figure("p50 ms", false, |phase| Some(phase.latency.p50)),
     figure("p99 ms", false, |phase| Some(phase.latency.p99)),
@@ -44,7 +44,7 @@ pub const FIGURES: [Figure; 9] = [
 
 /// A metric on both servers.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct Compared {
+pub(super) struct Compared {
     /// Medians over the rounds.
     pub ours: f64,
     pub theirs: f64,
@@ -53,7 +53,7 @@ pub struct Compared {
 }
 
 /// Compares a metric of a phase.
-pub fn compare(figure: Figure, phase: &str, ours: &Rounds, theirs: &Rounds) -> Option<Compared> {
+pub(super) fn compare(figure: Figure, phase: &str, ours: &Rounds, theirs: &Rounds) -> Option<Compared> {
     let values = |rounds: &Rounds| -> Vec<f64> {
         let found = rounds.iter().filter_map(|outcome| {
             let phase = outcome.phases.iter().find(|one| one.name == phase)?;
@@ -68,7 +68,7 @@ pub fn compare(figure: Figure, phase: &str, ours: &Rounds, theirs: &Rounds) -> O
 const MORE_IS_BETTER: [&str; 2] = ["largest sustained node count", "members caught up"];
 
 /// Compares an additional result.
-pub fn compare_extra(name: &str, ours: &Rounds, theirs: &Rounds) -> Option<Compared> {
+pub(super) fn compare_extra(name: &str, ours: &Rounds, theirs: &Rounds) -> Option<Compared> {
     let values = |rounds: &Rounds| -> Vec<f64> {
         let found = rounds
             .iter()
@@ -100,7 +100,7 @@ fn of(ours: Vec<f64>, theirs: Vec<f64>, more_is_better: bool) -> Option<Compared
 }
 
 /// Returns the median.
-pub fn median(values: &[f64]) -> Option<f64> {
+pub(super) fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
     let middle = sorted.len() / 2;
@@ -112,7 +112,7 @@ pub fn median(values: &[f64]) -> Option<f64> {
 }
 
 /// Returns whether both servers' responses were equal in every round. Returns `None` if they were not hashed.
-pub fn same_responses(ours: &Rounds, theirs: &Rounds) -> Option<bool> {
+pub(super) fn same_responses(ours: &Rounds, theirs: &Rounds) -> Option<bool> {
     let mut hashes = ours
         .iter()
         .chain(theirs)

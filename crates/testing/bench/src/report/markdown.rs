@@ -9,7 +9,7 @@ use std::fmt::Write;
 const NOISE: f64 = 0.95;
 
 /// Writes all tables, then the metrics in which our server is worse, then differences between responses.
-pub fn write(rows: &[(String, Rounds, Rounds)], ours: &str, theirs: &str) -> String {
+pub(super) fn write(rows: &[(String, Rounds, Rounds)], ours: &str, theirs: &str) -> String {
     let mut out = String::new();
     let _ = writeln!(
         out,

@@ -13,7 +13,7 @@ use std::path::Path;
 /// Returns a Markdown report about a file of results, one per line, labelled NAME.SERVER.ROUND. Lists workloads that
 /// only one server ran, without comparing them. Writes an SVG for each sweep over numbers of clients to the directory
 /// `charts`, and refers to it in the report.
-pub fn report(file: &Path, ours: &str, theirs: &str, charts: Option<&Path>) -> Result<String> {
+pub(crate) fn report(file: &Path, ours: &str, theirs: &str, charts: Option<&Path>) -> Result<String> {
     let mut rows = Vec::new();
     let mut alone = Vec::new();
     for (name, mut servers) in read(file)? {

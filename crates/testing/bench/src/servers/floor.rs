@@ -21,7 +21,7 @@ const PAGE_BYTES: usize = 4096;
 const PREFIX_LEN: usize = 4;
 
 #[derive(clap::Args)]
-pub struct Options {
+pub(crate) struct Options {
     /// Address for the client, which is the leader for a follower
     #[arg(long)]
     listen: SocketAddr,
@@ -51,7 +51,7 @@ struct Follower {
 }
 
 /// Serves one client, and returns when that closes its connection.
-pub fn serve(options: &Options) -> Result<()> {
+pub(crate) fn serve(options: &Options) -> Result<()> {
     let (server, client) = tls(options).map_err(|error| Error::Precondition(format!("TLS: {error}")))?;
     let mut log = Log::create(options).map_err(|source| Error::File {
         path: options.log.display().to_string(),

@@ -1,4 +1,4 @@
 //! The commands that serve connections instead of making load.
 
-pub mod floor;
-pub mod relay;
+pub(crate) mod floor;
+pub(crate) mod relay;

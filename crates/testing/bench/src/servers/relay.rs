@@ -14,7 +14,7 @@ const PINGS_MIN: usize = 20;
 const STREAM_BYTES: u64 = 256 << 20;
 
 /// Parses `LISTEN=TARGET`.
-pub fn route(text: &str) -> std::result::Result<(SocketAddr, SocketAddr), &'static str> {
+pub(crate) fn route(text: &str) -> std::result::Result<(SocketAddr, SocketAddr), &'static str> {
     let parse = || {
         let (listen, target) = text.split_once('=')?;
         Some((listen.parse().ok()?, target.parse().ok()?))
@@ -23,7 +23,7 @@ pub fn route(text: &str) -> std::result::Result<(SocketAddr, SocketAddr), &'stat
 }
 
 /// Relays until the process is ended.
-pub fn serve(round_trip: Duration, routes: &[(SocketAddr, SocketAddr)]) -> Result<()> {
+pub(crate) fn serve(round_trip: Duration, routes: &[(SocketAddr, SocketAddr)]) -> Result<()> {
     let mut relay = Relay::new(round_trip)?;
     for (listen, target) in routes {
         relay
@@ -34,7 +34,7 @@ pub fn serve(round_trip: Duration, routes: &[(SocketAddr, SocketAddr)]) -> Resul
 }
 
 /// Prints how much longer than the round trip an echo takes through the relay, compared with a direct connection.
-pub fn check(round_trip: Duration) -> Result<()> {
+pub(crate) fn check(round_trip: Duration) -> Result<()> {
     let server = TcpListener::bind(ANY_PORT)?;
     let direct = server.local_addr()?;
     std::thread::spawn(move || server.incoming().try_for_each(|socket| echo(&socket?)));

@@ -10,7 +10,7 @@ use crate::{Error, Result};
 const CLIENTS: usize = 256;
 
 /// Starts `--background` puts per second on a fixed schedule.
-pub fn puts(options: &Options) -> Result<LoadRunner> {
+pub(super) fn puts(options: &Options) -> Result<LoadRunner> {
     let job = Job {
         connections: 4,
         clients: CLIENTS,
@@ -26,7 +26,7 @@ pub fn puts(options: &Options) -> Result<LoadRunner> {
 }
 
 /// Returns the outcome, or its first failure as an error, for workloads that depend on it.
-pub fn fail_on_errors(outcome: Outcome) -> Result<Outcome> {
+pub(super) fn fail_on_errors(outcome: Outcome) -> Result<Outcome> {
     match outcome.phases.iter().find_map(|phase| phase.failure.clone()) {
         Some(failure) => Err(Error::Precondition(failure)),
         None => Ok(outcome),

@@ -19,7 +19,7 @@ const KEYS_PER_TXN: u64 = 100;
 const PRIME: u64 = 2_654_435_761;
 
 /// Writes all keys, even if they exist.
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(super) fn run(options: &Options) -> Result<Outcome> {
     let options = Options {
         total: Some(options.keys.div_ceil(per_txn(options))),
         ..options.clone()
@@ -32,7 +32,7 @@ fn per_txn(options: &Options) -> u64 {
 }
 
 /// Writes the keys that reads expect, unless they exist.
-pub fn filled(options: &Options) -> Result<()> {
+pub(super) fn filled(options: &Options) -> Result<()> {
     if count(options)? == options.keys as i64 {
         return Ok(());
     }
@@ -47,12 +47,12 @@ pub fn filled(options: &Options) -> Result<()> {
 }
 
 /// Writes all keys again.
-pub fn again(options: &Options) -> Result<()> {
+pub(super) fn again(options: &Options) -> Result<()> {
     again_in(options, Pattern::Sequential)
 }
 
 /// Writes all keys again, scattered if the pattern is random.
-pub fn again_in(options: &Options, pattern: Pattern) -> Result<()> {
+pub(super) fn again_in(options: &Options, pattern: Pattern) -> Result<()> {
     let stride = if pattern == Pattern::Random { PRIME } else { 1 };
     let options = Options {
         limit: None,
@@ -88,7 +88,7 @@ fn count(options: &Options) -> Result<i64> {
 
 /// Plan that writes a range of keys per operation: operation `number` begins at `number` times the size of a
 /// transaction.
-pub struct Fill {
+pub(super) struct Fill {
     keys: Keys,
     per_txn: u64,
     /// Distance from each key to the next.
@@ -96,7 +96,7 @@ pub struct Fill {
 }
 
 impl Fill {
-    pub fn new(options: &Options) -> Fill {
+    pub(super) fn new(options: &Options) -> Fill {
         Fill {
             keys: Keys::new(options),
             per_txn: per_txn(options),

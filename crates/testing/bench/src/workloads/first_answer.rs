@@ -20,7 +20,7 @@ const START_TIMEOUT: u64 = 600 * SECOND;
 
 /// Waits until the first endpoint responds to a linearizable read. The time counts from the start of the first given
 /// process, or from now. Resource usage counts from the start of the processes.
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(super) fn run(options: &Options) -> Result<Outcome> {
     let server = Server::new(options);
     let begun = clock::now();
     let age = server.age().unwrap_or_default();

@@ -16,7 +16,7 @@ use model::pb::etcdserverpb::{
 use prost::Message;
 
 /// Reads the first key of a range of which all keys but the last were deleted, as the consumer of a queue does.
-pub fn behind_deleted(options: &Options, is_compacted: bool) -> Result<Outcome> {
+pub(super) fn behind_deleted(options: &Options, is_compacted: bool) -> Result<Outcome> {
     fill::filled(options)?;
     let keys = Keys::new(options);
     let mut caller = Caller::connect(&options.endpoints[0])?;
@@ -54,7 +54,7 @@ pub fn behind_deleted(options: &Options, is_compacted: bool) -> Result<Outcome> 
 
 /// Counts all keys, or reads the first `--limit`, at a revision after which every key was written again, in the order
 /// of `--pattern`.
-pub fn at_old_revision(options: &Options, count_only: bool) -> Result<Outcome> {
+pub(super) fn at_old_revision(options: &Options, count_only: bool) -> Result<Outcome> {
     fill::filled(options)?;
     let revision = compactor::revision(&mut Caller::connect(&options.endpoints[0])?)?;
     fill::again_in(options, options.pattern)?;
@@ -83,7 +83,7 @@ fn all(keys: &Keys) -> RangeRequest {
 }
 
 /// Measures one request, which is sent again and again.
-pub fn repeat(options: &Options, request: &RangeRequest) -> Result<Outcome> {
+pub(super) fn repeat(options: &Options, request: &RangeRequest) -> Result<Outcome> {
     // A compaction would remove the history that is measured.
     let options = Options {
         compact_every: 0.0,

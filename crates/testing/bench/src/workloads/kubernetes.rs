@@ -18,7 +18,7 @@ use std::collections::HashMap;
 const UPDATES: u64 = 70;
 const GETS: u64 = 28;
 
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(super) fn run(options: &Options) -> Result<Outcome> {
     fill::filled(options)?;
     measure(options, &|thread| {
         Box::new(Mixture {

@@ -12,7 +12,7 @@ use model::pb::etcdserverpb::{
 };
 
 /// Compacts all but the last revision. Every key has an older version to remove.
-pub fn compaction(options: &Options) -> Result<Outcome> {
+pub(super) fn compaction(options: &Options) -> Result<Outcome> {
     fill::filled(options)?;
     fill::again(options)?;
     during_puts(options, |caller| {
@@ -26,7 +26,7 @@ pub fn compaction(options: &Options) -> Result<Outcome> {
 }
 
 /// Defragments the first endpoint.
-pub fn defragment(options: &Options) -> Result<Outcome> {
+pub(super) fn defragment(options: &Options) -> Result<Outcome> {
     fill::filled(options)?;
     during_puts(options, |caller| {
         caller.call::<DefragmentResponse>(DEFRAGMENT, &DefragmentRequest {})?;
@@ -35,7 +35,7 @@ pub fn defragment(options: &Options) -> Result<Outcome> {
 }
 
 /// Receives a snapshot and discards it.
-pub fn snapshot(options: &Options) -> Result<Outcome> {
+pub(super) fn snapshot(options: &Options) -> Result<Outcome> {
     fill::filled(options)?;
     during_puts(options, |caller| {
         let mut bytes = 0;
@@ -45,7 +45,7 @@ pub fn snapshot(options: &Options) -> Result<Outcome> {
 }
 
 /// Runs `--command`.
-pub fn during_command(options: &Options) -> Result<Outcome> {
+pub(super) fn during_command(options: &Options) -> Result<Outcome> {
     fill::filled(options)?;
     during_puts(options, |_| external::run_command(options).map(|_| 0))
 }

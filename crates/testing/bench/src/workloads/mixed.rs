@@ -11,7 +11,7 @@ use crate::outcome::Outcome;
 use crate::stats::mix;
 
 /// Runs a mixture with `gets` percent gets.
-pub fn run(options: &Options, gets: u64) -> Result<Outcome> {
+pub(super) fn run(options: &Options, gets: u64) -> Result<Outcome> {
     fill::filled(options)?;
     measure(options, &|_| {
         Box::new(Mixed {

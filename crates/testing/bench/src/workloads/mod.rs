@@ -22,7 +22,7 @@ use crate::outcome::Outcome;
 use crate::{Error, Result, roles};
 
 /// A workload.
-pub struct Workload {
+pub(crate) struct Workload {
     /// Name on the command line.
     pub name: &'static str,
     /// Description in one line.
@@ -36,7 +36,7 @@ const fn workload(name: &'static str, about: &'static str, run: fn(&Options) -> 
 }
 
 /// All workloads. Those that read keys first write the missing ones.
-pub const ALL: &[Workload] = &[
+pub(crate) const ALL: &[Workload] = &[
     workload(
         "fill",
         "write --keys keys in transactions of --limit [100]",
@@ -223,7 +223,7 @@ pub const ALL: &[Workload] = &[
 ];
 
 /// Runs a workload, and adds the results that all workloads have.
-pub fn run(workload: &Workload, options: &Options) -> Result<Outcome> {
+pub(crate) fn run(workload: &Workload, options: &Options) -> Result<Outcome> {
     let mut options = options.clone();
     let mut term = None;
     if let Some(role) = options.at {

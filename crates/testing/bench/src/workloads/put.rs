@@ -17,7 +17,7 @@ const LEASES: usize = 100;
 /// Longer than any run.
 const TTL: i64 = 24 * 3600;
 
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(super) fn run(options: &Options) -> Result<Outcome> {
     let mut leases = Vec::new();
     if options.lease {
         let mut caller = Caller::connect(&options.endpoints[0])?;
@@ -31,14 +31,14 @@ pub fn run(options: &Options) -> Result<Outcome> {
 }
 
 /// Plan that writes one key per operation.
-pub struct Put {
+pub(super) struct Put {
     keys: Keys,
     leases: Vec<i64>,
 }
 
 impl Put {
     /// Attaches the keys to these leases in turn, if there are any.
-    pub fn new(options: &Options, leases: Vec<i64>) -> Put {
+    pub(super) fn new(options: &Options, leases: Vec<i64>) -> Put {
         Put {
             keys: Keys::new(options),
             leases,
@@ -63,7 +63,7 @@ impl Plan for Put {
 }
 
 /// Encodes a put of key `index`.
-pub fn put(keys: &Keys, index: u64, lease: i64, body: &mut Vec<u8>) {
+pub(super) fn put(keys: &Keys, index: u64, lease: i64, body: &mut Vec<u8>) {
     let request = PutRequest {
         key: keys.key(index).into(),
         value: keys.value(index).to_vec().into(),

@@ -16,7 +16,7 @@ use prost::Message;
 
 /// Parameters of a read.
 #[derive(Clone, Copy, Debug)]
-pub struct Shape {
+pub(super) struct Shape {
     extent: Extent,
     serializable: bool,
     keys_only: bool,
@@ -48,32 +48,32 @@ impl Shape {
     }
 
     /// Returns a read of a single key.
-    pub fn key() -> Shape {
+    pub(super) fn key() -> Shape {
         Shape::of(Extent::Key)
     }
 
     /// Returns a read of this number of adjacent keys.
-    pub fn interval(keys: u64) -> Shape {
+    pub(super) fn interval(keys: u64) -> Shape {
         Shape::of(Extent::Interval(keys))
     }
 
     /// Returns a read of a page with the count of the rest.
-    pub fn page(keys: u64) -> Shape {
+    pub(super) fn page(keys: u64) -> Shape {
         Shape::of(Extent::Page(keys))
     }
 
     /// Returns a count of all keys.
-    pub fn count() -> Shape {
+    pub(super) fn count() -> Shape {
         Shape::of(Extent::Count)
     }
 
     /// Returns a streamed read of all keys.
-    pub fn stream() -> Shape {
+    pub(super) fn stream() -> Shape {
         Shape::of(Extent::Stream)
     }
 
     /// Reads from the member's own state.
-    pub fn serializable(self) -> Shape {
+    pub(super) fn serializable(self) -> Shape {
         Shape {
             serializable: true,
             ..self
@@ -81,7 +81,7 @@ impl Shape {
     }
 
     /// Omits the values.
-    pub fn keys_only(self) -> Shape {
+    pub(super) fn keys_only(self) -> Shape {
         Shape {
             keys_only: true,
             ..self
@@ -90,13 +90,13 @@ impl Shape {
 }
 
 /// Reads keys that are written first if necessary.
-pub fn run(options: &Options, shape: Shape) -> Result<Outcome> {
+pub(super) fn run(options: &Options, shape: Shape) -> Result<Outcome> {
     fill::filled(options)?;
     measure(options, &|_| Box::new(Read::new(options, shape)))
 }
 
 /// Reads pages at one revision during background puts.
-pub fn list(options: &Options) -> Result<Outcome> {
+pub(super) fn list(options: &Options) -> Result<Outcome> {
     fill::filled(options)?;
     let request = RangeRequest {
         key: END.into(),
@@ -117,13 +117,13 @@ pub fn list(options: &Options) -> Result<Outcome> {
 }
 
 /// Plan that reads with the parameters of a [`Shape`].
-pub struct Read {
+pub(super) struct Read {
     keys: Keys,
     shape: Shape,
 }
 
 impl Read {
-    pub fn new(options: &Options, shape: Shape) -> Read {
+    pub(super) fn new(options: &Options, shape: Shape) -> Read {
         Read {
             keys: Keys::new(options),
             shape,

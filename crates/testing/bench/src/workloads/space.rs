@@ -19,7 +19,7 @@ use std::path::Path;
 const RATE: f64 = 100.0;
 
 /// Compacts all history, waits for `--seconds` without writes, and compares `--data-dir` with the data in use.
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(super) fn run(options: &Options) -> Result<Outcome> {
     // The newest revision may be compacted already.
     fill::again(&Options {
         keys: 1,

@@ -13,7 +13,7 @@ use std::collections::HashMap;
 
 /// Plan with compare-and-swap operations. Every client writes its own key, on the condition that it is unchanged.
 /// Nearly all succeed, as with locks, leader elections and updates of Kubernetes.
-pub struct Swap {
+pub(super) struct Swap {
     keys: Keys,
     thread: usize,
     /// Last known revision of each client's key.
@@ -21,7 +21,7 @@ pub struct Swap {
 }
 
 impl Swap {
-    pub fn new(options: &Options, thread: usize) -> Swap {
+    pub(super) fn new(options: &Options, thread: usize) -> Swap {
         Swap {
             keys: Keys::new(options),
             thread,
@@ -31,7 +31,7 @@ impl Swap {
 }
 
 /// Encodes a transaction that puts `value` if `key` was last written at `revision`, and otherwise gets `key`.
-pub fn swap(key: Vec<u8>, revision: i64, value: &[u8], body: &mut Vec<u8>) {
+pub(super) fn swap(key: Vec<u8>, revision: i64, value: &[u8], body: &mut Vec<u8>) {
     let compare = Compare {
         result: CompareResult::Equal.into(),
         target: CompareTarget::Mod.into(),
@@ -62,7 +62,7 @@ pub fn swap(key: Vec<u8>, revision: i64, value: &[u8], body: &mut Vec<u8>) {
 }
 
 /// Returns whether a [`swap`] succeeded, and the current revision of its key.
-pub fn swapped(message: &[u8]) -> (bool, i64) {
+pub(super) fn swapped(message: &[u8]) -> (bool, i64) {
     if grpc::number(message, 2) == 1 {
         return (true, grpc::revision(message));
     }
@@ -94,14 +94,14 @@ impl Plan for Swap {
 }
 
 /// Plan with many operations per transaction, half gets and half puts, or only gets.
-pub struct Many {
+pub(super) struct Many {
     keys: Keys,
     operations: u64,
     is_read_only: bool,
 }
 
 impl Many {
-    pub fn new(options: &Options) -> Many {
+    pub(super) fn new(options: &Options) -> Many {
         Many {
             keys: Keys::new(options),
             operations: options.limit.unwrap_or(100).min(options.keys),
@@ -109,7 +109,7 @@ impl Many {
         }
     }
 
-    pub fn read_only(options: &Options) -> Many {
+    pub(super) fn read_only(options: &Options) -> Many {
         Many {
             keys: Keys::new(options),
             operations: options.limit.unwrap_or(2).min(options.keys),

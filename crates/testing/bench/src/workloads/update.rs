@@ -14,7 +14,7 @@ use model::pb::etcdserverpb::RangeRequest;
 use prost::Message;
 use std::collections::HashMap;
 
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(super) fn run(options: &Options) -> Result<Outcome> {
     fill::filled(options)?;
     let keys = Keys::new(options);
     measure(options, &|_| {

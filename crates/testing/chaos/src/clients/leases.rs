@@ -109,10 +109,10 @@ async fn renew(caller: &mut Caller, lease: &mut Lease, interval: Duration) -> Op
 }
 
 /// Member and time of each client that was certain to hold the lock.
-pub type Holders = Mutex<Vec<(usize, Range<Duration>)>>;
+pub(crate) type Holders = Mutex<Vec<(usize, Range<Duration>)>>;
 
 /// Takes the lock again and again. Sometimes leaves it to the expiry of its lease, which must not come early.
-pub async fn compete(mut caller: Caller, holders: Arc<Holders>, mut random: SplitMix64) {
+pub(crate) async fn compete(mut caller: Caller, holders: Arc<Holders>, mut random: SplitMix64) {
     let history = caller.history.clone();
     loop {
         sleep(5 * caller.pause).await;

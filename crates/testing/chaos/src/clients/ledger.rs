@@ -8,20 +8,20 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-pub const PREFIX: &str = "ledger/";
+pub(crate) const PREFIX: &str = "ledger/";
 /// Ends the second key of a transaction.
 const TWIN: char = '+';
 
 /// Result of a write, as its client knows it.
 #[derive(Clone, Copy, Debug)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     Acknowledged { revision: i64 },
     Rejected,
     Unknown,
 }
 
 impl Outcome {
-    pub fn of_error(error: &Error) -> Outcome {
+    pub(crate) fn of_error(error: &Error) -> Outcome {
         match error {
             Error::GRpcStatus(status)
                 if status
@@ -38,7 +38,7 @@ impl Outcome {
 
 /// Key of the final store. Its value must equal its name.
 #[derive(Clone, Debug)]
-pub struct Stored {
+pub(crate) struct Stored {
     pub value: String,
     pub revision: i64,
     pub version: i64,
@@ -46,7 +46,7 @@ pub struct Stored {
 
 /// State that all writers and readers share.
 #[derive(Default)]
-pub struct Ledger {
+pub(crate) struct Ledger {
     pub is_closed: AtomicBool,
     /// Highest revision in a response so far.
     pub newest: AtomicI64,
@@ -57,7 +57,7 @@ pub struct Ledger {
 
 impl Ledger {
     /// Alternates between a put and a transaction of two keys.
-    pub async fn write(self: Arc<Ledger>, mut caller: Caller) {
+    pub(crate) async fn write(self: Arc<Ledger>, mut caller: Caller) {
         let mut client = caller.client.clone();
         for number in (0u64..).take_while(|_| !self.is_closed.load(SeqCst)) {
             let mut keys = vec![format!("{PREFIX}{}/{number:07}", caller.member)];
@@ -97,7 +97,7 @@ impl Ledger {
     }
 
     /// Makes linearizable reads.
-    pub async fn read(self: Arc<Ledger>, mut caller: Caller) {
+    pub(crate) async fn read(self: Arc<Ledger>, mut caller: Caller) {
         let mut client = caller.client.clone();
         while !self.is_closed.load(SeqCst) {
             let known = self.newest.load(SeqCst);
@@ -121,12 +121,12 @@ impl Ledger {
     }
 }
 
-pub fn revision(header: Option<&ResponseHeader>) -> i64 {
+pub(crate) fn revision(header: Option<&ResponseHeader>) -> i64 {
     header.map_or(0, ResponseHeader::revision)
 }
 
 /// Returns all keys of the ledger.
-pub async fn stored(client: &etcd_client::Client) -> anyhow::Result<BTreeMap<String, Stored>> {
+pub(crate) async fn stored(client: &etcd_client::Client) -> anyhow::Result<BTreeMap<String, Stored>> {
     let mut client = client.kv_client().max_decoding_message_size(usize::MAX);
     let response = client.get(PREFIX, Some(GetOptions::new().with_prefix())).await?;
     let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
@@ -145,7 +145,10 @@ pub async fn stored(client: &etcd_client::Client) -> anyhow::Result<BTreeMap<Str
 }
 
 /// Checks that no write is lost, doubled, invented, or applied in part.
-pub fn check(outcomes: &BTreeMap<String, Outcome>, stored: &BTreeMap<String, Stored>) -> anyhow::Result<()> {
+pub(crate) fn check(
+    outcomes: &BTreeMap<String, Outcome>,
+    stored: &BTreeMap<String, Stored>,
+) -> anyhow::Result<()> {
     for (key, found) in stored {
         anyhow::ensure!(
             found.version == 1 && found.value == *key,

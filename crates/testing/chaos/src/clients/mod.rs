@@ -1,11 +1,11 @@
 //! The clients of a run. They report a violation as soon as they see it.
 
-pub mod leases;
-pub mod ledger;
+pub(crate) mod leases;
+pub(crate) mod ledger;
 mod list_history;
-pub mod lists;
-pub mod unusual;
-pub mod watch;
+pub(crate) mod lists;
+pub(crate) mod unusual;
+pub(crate) mod watch;
 
 use crate::history::{Check, History, Request};
 use crate::security::{Entrances, PASSWORD, USER};
@@ -18,7 +18,7 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns a client with a connection of its own. The member need not be running.
-pub async fn connect(address: SocketAddr) -> Client {
+pub(crate) async fn connect(address: SocketAddr) -> Client {
     let client = Client::connect([format!("http://{address}")], Some(options())).await;
     client.expect("connections are made lazily")
 }
@@ -41,7 +41,7 @@ fn options() -> ConnectOptions {
 
 /// Client of one member that makes one call after the other.
 #[derive(Clone)]
-pub struct Caller {
+pub(crate) struct Caller {
     pub client: Client,
     pub member: usize,
     pub history: Arc<History>,
@@ -54,7 +54,7 @@ pub struct Caller {
 }
 
 impl Caller {
-    pub async fn new(testbed: &crate::testbed::Testbed, member: usize) -> anyhow::Result<Caller> {
+    pub(crate) async fn new(testbed: &crate::testbed::Testbed, member: usize) -> anyhow::Result<Caller> {
         let shape = &testbed.plan.shape;
         Ok(Caller {
             client: log_in(testbed.hosts[member].entrances).await?,

@@ -19,7 +19,7 @@ fn incompressible(random: &mut SplitMix64, bytes: usize) -> Vec<u8> {
 }
 
 /// Writes the keys that these clients read: about 10,000, with 2 MB.
-pub async fn write_bulk(mut client: Client) -> anyhow::Result<()> {
+pub(crate) async fn write_bulk(mut client: Client) -> anyhow::Result<()> {
     let mut random = SplitMix64(0);
     for block in 0..80 {
         let put = |key| {
@@ -37,7 +37,11 @@ pub async fn write_bulk(mut client: Client) -> anyhow::Result<()> {
 }
 
 /// Makes calls with large responses, and reads none of them. Returns the open connection.
-pub async fn stall(address: SocketAddr, methods: &[&str], window: u32) -> anyhow::Result<RawHttp2Client> {
+pub(crate) async fn stall(
+    address: SocketAddr,
+    methods: &[&str],
+    window: u32,
+) -> anyhow::Result<RawHttp2Client> {
     let mut wire = RawHttp2Client::over(tokio::net::TcpStream::connect(address).await?, window).await?;
     let range = [field(1, b"bulk/"), field(2, b"bulk0")].concat();
     let watch = field(1, &[field(1, b"\0"), field(2, b"\0"), number(6, 1)].concat());
@@ -51,7 +55,7 @@ pub async fn stall(address: SocketAddr, methods: &[&str], window: u32) -> anyhow
 }
 
 /// Overwrites one key at up to 20 MB/s, and compacts often enough to stay far below the quota.
-pub async fn write_large(
+pub(crate) async fn write_large(
     mut client: Client,
     duration: Duration,
     random: &mut SplitMix64,
@@ -72,7 +76,7 @@ pub async fn write_large(
 
 /// Makes all members flush, by compacting more than a 32nd of the quota. Before that, a short log gets the chance to release
 /// the segments that these writes have filled, which it must not take.
-pub async fn cause_flush(mut client: Client, random: &mut SplitMix64) -> anyhow::Result<()> {
+pub(crate) async fn cause_flush(mut client: Client, random: &mut SplitMix64) -> anyhow::Result<()> {
     let value = incompressible(random, 500_000);
     let mut newest = 0;
     for _ in 0..5 {
@@ -84,14 +88,14 @@ pub async fn cause_flush(mut client: Client, random: &mut SplitMix64) -> anyhow:
 }
 
 /// Writes more entries than a short log keeps.
-pub async fn fill_log(client: &Client) {
+pub(crate) async fn fill_log(client: &Client) {
     for _ in 0..3 {
         join_all((0..10).map(|_| async { client.clone().put("filler", "", None).await })).await;
     }
 }
 
 /// Sends so many transactions with long scans at once that applying them takes about `duration`.
-pub async fn write_slowly(address: SocketAddr, duration: Duration) -> anyhow::Result<()> {
+pub(crate) async fn write_slowly(address: SocketAddr, duration: Duration) -> anyhow::Result<()> {
     let scan = GetOptions::new().with_prefix().with_min_mod_revision(i64::MAX);
     let mut operations = vec![TxnOp::get("bulk/", Some(scan)); 60];
     operations.push(TxnOp::put("slow", "", None));
@@ -105,7 +109,7 @@ pub async fn write_slowly(address: SocketAddr, duration: Duration) -> anyhow::Re
 }
 
 /// Makes up to a thousand linearizable reads per second, one after the other.
-pub async fn read_often(mut client: Client, duration: Duration) -> anyhow::Result<()> {
+pub(crate) async fn read_often(mut client: Client, duration: Duration) -> anyhow::Result<()> {
     let end = Instant::now() + duration;
     while Instant::now() < end {
         let next = Instant::now() + Duration::from_millis(10);

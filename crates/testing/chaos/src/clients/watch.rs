@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 
 /// Everything that one watcher has received.
 #[derive(Default)]
-pub struct Watched {
+pub(crate) struct Watched {
     /// Last revision received completely.
     pub position: i64,
     pub events: Vec<(i64, String)>,
@@ -19,7 +19,7 @@ pub struct Watched {
 }
 
 /// Watches at one member, or at all in turn.
-pub async fn watch(callers: Vec<Caller>, ledger: Arc<Ledger>, watched: Arc<Mutex<Watched>>) {
+pub(crate) async fn watch(callers: Vec<Caller>, ledger: Arc<Ledger>, watched: Arc<Mutex<Watched>>) {
     let lock = || watched.lock().expect("no panic");
     for caller in callers.iter().cycle() {
         let options = WatchOptions::new().with_prefix().with_progress_notify();
@@ -84,7 +84,7 @@ impl Watched {
     }
 
     /// Checks that the events are exactly the writes of the final store, except for compacted ones.
-    pub fn check(&self, stored: &BTreeMap<String, Stored>) -> anyhow::Result<()> {
+    pub(crate) fn check(&self, stored: &BTreeMap<String, Stored>) -> anyhow::Result<()> {
         let mut expected: Vec<(i64, String)> = stored
             .iter()
             .map(|(key, found)| (found.revision, key.clone()))

@@ -33,7 +33,7 @@ const ADVICE: [&str; 5] = [
 
 /// State of a member whose files may be incomplete.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Damage {
+pub(super) enum Damage {
     /// The member can run, but may be unable to start.
     Latent,
     Severe,

@@ -23,7 +23,7 @@ use tokio::time::{sleep, timeout};
 /// Longer than a fault itself lasts.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-pub struct Nemesis<'a> {
+pub(crate) struct Nemesis<'a> {
     testbed: &'a Testbed,
     /// Number of faults so far. The nemesis skips a step if the product does not promise to survive it.
     pub injected: Cell<usize>,
@@ -41,7 +41,7 @@ pub struct Nemesis<'a> {
 }
 
 impl<'a> Nemesis<'a> {
-    pub fn new(testbed: &'a Testbed) -> Nemesis<'a> {
+    pub(crate) fn new(testbed: &'a Testbed) -> Nemesis<'a> {
         let sync_time = Duration::from_millis(testbed.plan.shape.sync_millis);
         Nemesis {
             testbed,
@@ -58,7 +58,7 @@ impl<'a> Nemesis<'a> {
     }
 
     /// Injects all faults. Returns when the cluster has healed.
-    pub async fn run(&self) {
+    pub(crate) async fn run(&self) {
         let plan = &self.testbed.plan;
         let mut active = FuturesUnordered::new();
         for step in &plan.steps {

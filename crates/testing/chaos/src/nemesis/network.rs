@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 
 /// Rule of a firewall.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Rule {
+pub(super) enum Rule {
     Drop { from: usize, to: usize },
     BlockConnections { from: usize, to: usize },
     DropClients(usize),

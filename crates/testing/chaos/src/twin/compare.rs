@@ -3,7 +3,7 @@
 use super::outcome::{ClusterOutcome, Outcome, Remedy, Session, UnsafeStart};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, clap::ValueEnum)]
-pub enum Kind {
+pub(super) enum Kind {
     ServingMembers,
     LostWrites,
     Fork,
@@ -16,7 +16,7 @@ pub enum Kind {
 
 /// The harm or the risk at a twin that allows this build to be worse. `docs/etcd/differences.md` lists the cases.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Exception {
+pub(super) enum Exception {
     TwinForked,
     TwinLostWrites,
     /// It excuses an outage, but no harm to the data.
@@ -25,7 +25,7 @@ pub enum Exception {
 
 /// One respect in which an outcome is worse than that of a twin.
 #[derive(Clone, Debug)]
-pub struct Difference {
+pub(super) struct Difference {
     pub kind: Kind,
     /// The cluster, member, step or client. It is the same in every run of the schedule.
     pub subject: String,
@@ -35,7 +35,7 @@ pub struct Difference {
 
 impl Difference {
     /// Returns whether other runs have this difference too, and no exception for it.
-    pub fn is_among(&self, others: &[Difference]) -> bool {
+    pub(super) fn is_among(&self, others: &[Difference]) -> bool {
         let is_same = |other: &Difference| other.kind == self.kind && other.subject == self.subject;
         others
             .iter()
@@ -44,7 +44,7 @@ impl Difference {
 }
 
 /// Returns the respects in which `own` is worse than `twin`.
-pub fn worse(own: &Outcome, twin: &Outcome) -> Vec<Difference> {
+pub(super) fn worse(own: &Outcome, twin: &Outcome) -> Vec<Difference> {
     if let (Some(error), None) = (&own.setup_error, &twin.setup_error) {
         let subject = "the setup".to_owned();
         return vec![Difference {

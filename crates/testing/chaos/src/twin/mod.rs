@@ -5,7 +5,7 @@
 
 mod compare;
 mod known_failures;
-pub mod options;
+pub(crate) mod options;
 mod outcome;
 mod report;
 mod run;
@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 use trial::{Finding, Job, Runner};
 
-pub async fn main(options: &TwinOptions) -> anyhow::Result<ExitCode> {
+pub(crate) async fn main(options: &TwinOptions) -> anyhow::Result<ExitCode> {
     // Servers of another user must reach their directories.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     if let Ok(job) = std::env::var(trial::JOB_VARIABLE) {

@@ -9,14 +9,14 @@ use std::path::PathBuf;
 
 /// One of the servers that run a schedule.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize, serde::Deserialize)]
-pub enum Twin {
+pub(crate) enum Twin {
     Etcd,
     Release,
     Build,
 }
 
 impl Twin {
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Twin::Etcd => "etcd",
             Twin::Release => "release",
@@ -26,7 +26,7 @@ impl Twin {
 }
 
 #[derive(clap::Args)]
-pub struct TwinOptions {
+pub(crate) struct TwinOptions {
     /// Seeds and ranges, such as 7,20..30. A single seed prints its steps, and keeps its logs and data
     #[arg(long, default_value = "0..10", value_delimiter = ',', value_parser = crate::seeds::parse)]
     seeds: Vec<Range<u64>>,
@@ -76,7 +76,7 @@ pub struct TwinOptions {
 }
 
 impl TwinOptions {
-    pub fn seeds(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn seeds(&self) -> impl Iterator<Item = u64> {
         let ranges = if self.known_failures {
             KNOWN_FAILURES
                 .iter()
@@ -99,11 +99,11 @@ impl TwinOptions {
         }
     }
 
-    pub fn is_replay(&self) -> bool {
+    pub(crate) fn is_replay(&self) -> bool {
         self.seeds().nth(1).is_none()
     }
 
-    pub fn schedule(&self, seed: u64) -> Schedule {
+    pub(crate) fn schedule(&self, seed: u64) -> Schedule {
         match self.guests {
             true => guests::draw(seed),
             false => Schedule::draw(seed, &self.ingredients, &self.procedures),
@@ -111,7 +111,7 @@ impl TwinOptions {
     }
 
     /// Returns the path of a server, if it takes part.
-    pub fn server(&self, twin: Twin) -> Option<PathBuf> {
+    pub(crate) fn server(&self, twin: Twin) -> Option<PathBuf> {
         let beside = || Some(std::env::current_exe().ok()?.with_file_name("quorate"));
         let path = match twin {
             Twin::Etcd => self.etcd.clone(),

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-pub struct Outcome {
+pub(super) struct Outcome {
     /// The reason why the clusters could not even be set up.
     pub setup_error: Option<String>,
     pub clusters: BTreeMap<ClusterName, ClusterOutcome>,
@@ -14,7 +14,7 @@ pub struct Outcome {
 }
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-pub struct ClusterOutcome {
+pub(super) struct ClusterOutcome {
     /// The machines that the operator has left switched on.
     pub members: BTreeMap<usize, MemberOutcome>,
     /// Two members take writes at the end, and only one of them has some acknowledged write.
@@ -36,7 +36,7 @@ pub struct ClusterOutcome {
 
 /// A start after which etcd may serve something else in place of its cluster's data.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum UnsafeStart {
+pub(super) enum UnsafeStart {
     /// Two starts in a row have had `--force-new-cluster`.
     RepeatedForce,
     /// Only a majority of a new cluster's members was there.
@@ -46,7 +46,7 @@ pub enum UnsafeStart {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct MemberOutcome {
+pub(super) struct MemberOutcome {
     pub remedy: Remedy,
     /// It has run since the setup, and has every write that it has acknowledged.
     pub is_bystander: bool,
@@ -56,7 +56,7 @@ pub struct MemberOutcome {
 
 /// The work after the schedule that has made a member serve, from the least to the most.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub enum Remedy {
+pub(super) enum Remedy {
     Unneeded,
     Restart,
     PrintedCommand,
@@ -65,7 +65,7 @@ pub enum Remedy {
 }
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-pub struct ClientOutcome {
+pub(super) struct ClientOutcome {
     pub succeeded: usize,
     pub failed: usize,
     pub errors: BTreeSet<String>,
@@ -79,7 +79,7 @@ pub struct ClientOutcome {
 
 /// State of a watch or a lease.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Session {
+pub(super) enum Session {
     #[default]
     Unknown,
     Alive,
@@ -87,7 +87,7 @@ pub enum Session {
 }
 
 impl ClusterOutcome {
-    pub fn serving(&self) -> Vec<usize> {
+    pub(super) fn serving(&self) -> Vec<usize> {
         let serving = self
             .members
             .iter()

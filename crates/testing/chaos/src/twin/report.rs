@@ -23,7 +23,7 @@ struct Category {
 }
 
 #[derive(Default)]
-pub struct Summary {
+pub(super) struct Summary {
     schedules: usize,
     excused_verdicts: usize,
     counts: BTreeMap<Category, usize>,
@@ -41,7 +41,7 @@ fn name(kind: Kind) -> String {
 
 impl Summary {
     /// Counts the findings of a seed, and returns its report.
-    pub fn add(&mut self, options: &TwinOptions, seed: u64, trial: &Trial) -> String {
+    pub(super) fn add(&mut self, options: &TwinOptions, seed: u64, trial: &Trial) -> String {
         self.schedules += 1;
         self.excused_verdicts += trial.outcomes[&Twin::Build].excused_verdicts;
         let mut groups: BTreeMap<Category, Vec<&Finding>> = BTreeMap::new();
@@ -91,7 +91,7 @@ impl Summary {
         report
     }
 
-    pub fn print(&self, options: &TwinOptions) {
+    pub(super) fn print(&self, options: &TwinOptions) {
         for twin in [Twin::Etcd, Twin::Release] {
             if options.server(twin).is_none() {
                 println!("\nnot compared with the last release: --release names it");

@@ -9,18 +9,18 @@ use std::path::{Path, PathBuf};
 use tokio::sync::Semaphore;
 
 /// Holds the [`Job`] of a process that runs one schedule.
-pub const JOB_VARIABLE: &str = "QUORATE_CHAOS_TWIN";
-pub const OUTCOME_FILE: &str = "outcome.json";
+pub(super) const JOB_VARIABLE: &str = "QUORATE_CHAOS_TWIN";
+pub(super) const OUTCOME_FILE: &str = "outcome.json";
 
 #[derive(serde::Serialize, serde::Deserialize)]
-pub struct Job {
+pub(super) struct Job {
     pub seed: u64,
     pub twin: Twin,
     pub host: PathBuf,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Standing {
+pub(super) enum Standing {
     /// This build was worse in every run.
     Worse,
     /// It was worse than etcd in every run, and the last release was so in at least one.
@@ -33,19 +33,19 @@ pub enum Standing {
     Better,
 }
 
-pub struct Finding {
+pub(super) struct Finding {
     pub twin: Twin,
     pub standing: Standing,
     pub difference: Difference,
 }
 
 impl Finding {
-    pub fn counts(&self) -> bool {
+    pub(super) fn counts(&self) -> bool {
         matches!(self.standing, Standing::Worse | Standing::Inherited)
     }
 }
 
-pub struct Trial {
+pub(super) struct Trial {
     /// The outcomes of the first run.
     pub outcomes: BTreeMap<Twin, Outcome>,
     pub findings: Vec<Finding>,
@@ -109,14 +109,14 @@ impl Trial {
     }
 }
 
-pub struct Runner<'a> {
+pub(super) struct Runner<'a> {
     pub options: &'a TwinOptions,
     pub host: PathBuf,
     pub slots: Semaphore,
 }
 
 impl Runner<'_> {
-    pub async fn try_seed(&self, seed: u64, directory: &Path) -> anyhow::Result<Trial> {
+    pub(super) async fn try_seed(&self, seed: u64, directory: &Path) -> anyhow::Result<Trial> {
         let mut trial = Trial::new(self.round(seed, &directory.join("0"), |_| true).await?);
         for round in 1..=self.options.repeats {
             let outcomes = self

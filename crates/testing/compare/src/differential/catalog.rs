@@ -4,7 +4,7 @@ use prost_reflect::{DescriptorPool, MethodDescriptor};
 use std::sync::LazyLock;
 
 /// Descriptors of all messages and services in proto/.
-pub static POOL: LazyLock<DescriptorPool> =
+pub(super) static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(api::DESCRIPTORS).expect("the build compiled the descriptors"));
 
 /// Returns the method with a name such as `KV/Range`, or `None` if there is none.

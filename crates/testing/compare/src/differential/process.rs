@@ -25,7 +25,7 @@ pub(crate) struct Server {
 }
 
 /// Our server and the other one, both without data.
-pub struct Pair {
+pub(super) struct Pair {
     pub(crate) ours: Server,
     pub(crate) theirs: Server,
     // Declared after the servers, because it must be deleted after they have ended.
@@ -34,7 +34,7 @@ pub struct Pair {
 
 impl Pair {
     /// Starts both servers in a new directory below `dir`, and waits until they are ready.
-    pub async fn start(ours: &Path, theirs: &Path, dir: &Path) -> anyhow::Result<Pair> {
+    pub(super) async fn start(ours: &Path, theirs: &Path, dir: &Path) -> anyhow::Result<Pair> {
         let dir = tempfile::Builder::new().prefix("quorate-diff-").tempdir_in(dir)?;
         let [our_data, their_data] = ["ours", "theirs"].map(|name| dir.path().join(name));
         let their_flags = if is_quorate(theirs)? { QUORATE_FLAGS } else { &[] };

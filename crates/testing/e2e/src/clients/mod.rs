@@ -1,8 +1,8 @@
 //! Clients that use a cluster during a test, and check what they get.
 
-pub mod healthy_client;
-pub mod registers;
-pub mod resuming_watch;
-pub mod steady_client;
-pub mod watchers;
-pub mod writer;
+pub(crate) mod healthy_client;
+pub(crate) mod registers;
+pub(crate) mod resuming_watch;
+pub(crate) mod steady_client;
+pub(crate) mod watchers;
+pub(crate) mod writer;

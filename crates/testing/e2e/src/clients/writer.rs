@@ -138,7 +138,7 @@ async fn write(
 const PAGE: i64 = 10_000;
 
 /// Returns all keys under a prefix, which ends with a slash, with their revisions.
-pub async fn stored(client: &mut Client, prefix: &str) -> anyhow::Result<BTreeMap<String, i64>> {
+pub(crate) async fn stored(client: &mut Client, prefix: &str) -> anyhow::Result<BTreeMap<String, i64>> {
     // In ASCII, `0` follows the slash.
     let end = format!("{}0", prefix.trim_end_matches('/'));
     let mut all = BTreeMap::new();

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-pub fn setup(destination: &Path) -> Setup {
+pub(crate) fn setup(destination: &Path) -> Setup {
     Setup::default()
         .flag(&format!("--backup-destination={}", destination.display()))
         .flag("--backup-interval=200ms")
@@ -24,7 +24,7 @@ async fn put(cluster: &Cluster, key: &str, value: &str) -> i64 {
 }
 
 /// Waits until the destination has everything up to this revision.
-pub async fn wait_uploaded(destination: &Path, revision: i64) {
+pub(crate) async fn wait_uploaded(destination: &Path, revision: i64) {
     eventually(TIMEOUT, async || {
         let listed = ok(&["backup", "list", "--from", text(destination), "-w", "json"]);
         let expected = format!("\"lastRevision\":{revision},");

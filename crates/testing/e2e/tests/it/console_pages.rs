@@ -15,7 +15,7 @@ mod screenshots;
 mod services;
 mod undo;
 
-pub use local::LocalConsole;
+pub(crate) use local::LocalConsole;
 
 use e2e::{Browser, Cluster, Member, Setup, Tab};
 use etcd_client::{Client, PermissionType, PutOptions};
@@ -38,7 +38,7 @@ const PAGES: [&str; 11] = [
     "events",
 ];
 
-pub fn address(member: &Member, page: &str) -> String {
+pub(crate) fn address(member: &Member, page: &str) -> String {
     format!("{}/console/#/{page}", member.endpoint())
 }
 
@@ -254,7 +254,7 @@ async fn users_see_only_what_they_may_read() {
     tab.wait_for_text("Role config permits: read config/").await;
 }
 
-pub async fn log_in(tab: &mut Tab, password: &str) {
+pub(crate) async fn log_in(tab: &mut Tab, password: &str) {
     tab.fill("input[name=user]", "ada").await;
     tab.fill("input[name=password]", password).await;
     tab.click("dialog button", "Log in").await;

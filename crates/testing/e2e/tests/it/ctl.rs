@@ -7,19 +7,19 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-pub struct Ctl {
+pub(crate) struct Ctl {
     pub binary: PathBuf,
     endpoints: String,
 }
 
 impl Ctl {
-    pub fn command(&self, args: &[&str]) -> Command {
+    pub(crate) fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(&self.binary);
         command.arg(format!("--endpoints={}", self.endpoints)).args(args);
         command
     }
 
-    pub fn run(&self, args: &[&str], input: &str) -> (bool, String) {
+    pub(crate) fn run(&self, args: &[&str], input: &str) -> (bool, String) {
         let mut child = self
             .command(args)
             .stdin(Stdio::piped())
@@ -41,7 +41,7 @@ impl Ctl {
         )
     }
 
-    pub fn ok(&self, args: &[&str]) -> String {
+    pub(crate) fn ok(&self, args: &[&str]) -> String {
         let (success, text) = self.run(args, "");
         assert!(success, "{args:?}: {text}");
         text
@@ -49,7 +49,7 @@ impl Ctl {
 }
 
 /// Returns quoratectl.
-pub fn quoratectl(endpoints: &[String]) -> Ctl {
+pub(crate) fn quoratectl(endpoints: &[String]) -> Ctl {
     let binary = match std::env::var_os("QUORATECTL_BIN") {
         Some(path) => path.into(),
         None => e2e::server_binary().with_file_name("quoratectl"),

@@ -10,17 +10,17 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-pub const RANGE: &str = "/etcdserverpb.KV/Range";
+pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";
 const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
-pub const PUT: &str = "/etcdserverpb.KV/Put";
-pub const TXN: &str = "/etcdserverpb.KV/Txn";
-pub const WATCH: &str = "/etcdserverpb.Watch/Watch";
-pub const WINDOW: u32 = 65_535;
+pub(crate) const PUT: &str = "/etcdserverpb.KV/Put";
+pub(crate) const TXN: &str = "/etcdserverpb.KV/Txn";
+pub(crate) const WATCH: &str = "/etcdserverpb.Watch/Watch";
+pub(crate) const WINDOW: u32 = 65_535;
 /// Timeout for a server under attack on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Server under attack, and a healthy client that must be served.
-pub struct Attack {
+pub(crate) struct Attack {
     proxy: Option<Member>,
     cluster: Cluster,
     healthy_client: HealthyClient,
@@ -30,12 +30,12 @@ pub struct Attack {
 
 impl Attack {
     /// Starts the target with `flags`.
-    pub async fn begin(target: Target, flags: &[&str]) -> Attack {
+    pub(crate) async fn begin(target: Target, flags: &[&str]) -> Attack {
         let member_flags = if target == Target::Member { flags } else { &[] };
         Attack::with_flags(target, member_flags, flags).await
     }
 
-    pub async fn with_flags(target: Target, member_flags: &[&str], proxy_flags: &[&str]) -> Attack {
+    pub(crate) async fn with_flags(target: Target, member_flags: &[&str], proxy_flags: &[&str]) -> Attack {
         let setup = member_flags
             .iter()
             .fold(Setup::default(), |setup, flag| setup.flag(flag));
@@ -50,26 +50,26 @@ impl Attack {
         }
     }
 
-    pub fn server(&self) -> &Member {
+    pub(crate) fn server(&self) -> &Member {
         self.proxy.as_ref().unwrap_or(&self.cluster.members[0])
     }
 
-    pub fn port(&self) -> u16 {
+    pub(crate) fn port(&self) -> u16 {
         self.server().client_port
     }
 
-    pub async fn client(&self) -> etcd_client::Client {
+    pub(crate) async fn client(&self) -> etcd_client::Client {
         connect(&[self.server().endpoint()]).await
     }
 
-    pub async fn wire(&self) -> RawHttp2Client {
+    pub(crate) async fn wire(&self) -> RawHttp2Client {
         RawHttp2Client::open(self.port(), WINDOW)
             .await
             .expect("the member listens")
     }
 
     /// Checks the server after an attack, which may have cost up to `memory` MiB.
-    pub async fn end(mut self, memory: u64) {
+    pub(crate) async fn end(mut self, memory: u64) {
         let port = self.port();
         let report = self.healthy_client.assert_served().await;
         let member = self.proxy.as_mut().unwrap_or(&mut self.cluster.members[0]);
@@ -91,16 +91,16 @@ impl Attack {
     }
 }
 
-pub fn range_of_all() -> Vec<u8> {
+pub(crate) fn range_of_all() -> Vec<u8> {
     [wire::field(1, &[0]), wire::field(2, &[0])].concat()
 }
 
-pub fn put(key: &[u8], value: &[u8]) -> Vec<u8> {
+pub(crate) fn put(key: &[u8], value: &[u8]) -> Vec<u8> {
     [wire::field(1, key), wire::field(2, value)].concat()
 }
 
 /// Puts values of one megabyte each below a prefix.
-pub async fn store(server: &Member, prefix: &str, megabytes: usize) {
+pub(crate) async fn store(server: &Member, prefix: &str, megabytes: usize) {
     let value = vec![b'v'; 1 << 20];
     for n in 0..megabytes {
         put_eventually(server, &format!("{prefix}/{n:04}"), &value).await;
@@ -108,7 +108,7 @@ pub async fn store(server: &Member, prefix: &str, megabytes: usize) {
 }
 
 /// Puts a key over a new connection. Retries until the timeout.
-pub async fn put_eventually(server: &Member, key: &str, value: &[u8]) {
+pub(crate) async fn put_eventually(server: &Member, key: &str, value: &[u8]) {
     eventually(TIMEOUT, async || {
         connect(&[server.endpoint()]).await.put(key, value, None).await?;
         Ok(())

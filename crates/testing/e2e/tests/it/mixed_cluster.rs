@@ -14,7 +14,7 @@ use tokio::time::Instant;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Lets a member run etcd or Quorate from its next start.
-pub fn set_program(cluster: &mut Cluster, member: usize, etcd: Option<&PathBuf>) {
+pub(crate) fn set_program(cluster: &mut Cluster, member: usize, etcd: Option<&PathBuf>) {
     let member = &mut cluster.members[member];
     let keep = ["--keep-cluster-version=true".to_owned()];
     member.replace_flag("keep-cluster-version", if etcd.is_some() { &[] } else { &keep });
@@ -31,7 +31,7 @@ fn migration_status(cluster: &Cluster) -> String {
 }
 
 /// Starts a cluster of etcds.
-pub async fn start_etcds(etcd: &PathBuf, size: usize, setup: Setup) -> Cluster {
+pub(crate) async fn start_etcds(etcd: &PathBuf, size: usize, setup: Setup) -> Cluster {
     let mut cluster = setup.prepare(size);
     for member in 0..size {
         set_program(&mut cluster, member, Some(etcd));
@@ -42,7 +42,7 @@ pub async fn start_etcds(etcd: &PathBuf, size: usize, setup: Setup) -> Cluster {
 }
 
 /// Makes a member the leader. Tries again if another election comes between.
-pub async fn move_leader(cluster: &mut Cluster, to: usize) {
+pub(crate) async fn move_leader(cluster: &mut Cluster, to: usize) {
     let id = cluster.member_id(to).await;
     for _ in 0..20 {
         let leader = cluster.leader().await;

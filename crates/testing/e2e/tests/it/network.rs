@@ -123,12 +123,12 @@ async fn partitions_keep_history_linearizable() {
 }
 
 /// Ext4 file system in a file, mounted as the data directory of a member.
-pub struct Disk {
+pub(crate) struct Disk {
     mount: PathBuf,
 }
 
 impl Disk {
-    pub fn mount(cluster: &Cluster, member: usize, megabytes: u64) -> Result<Disk, String> {
+    pub(crate) fn mount(cluster: &Cluster, member: usize, megabytes: u64) -> Result<Disk, String> {
         let image = cluster.dir().join(format!("disk{member}"));
         let file = std::fs::File::create(&image).map_err(|error| error.to_string())?;
         file.set_len(megabytes << 20).map_err(|error| error.to_string())?;
@@ -275,7 +275,7 @@ async fn full_disk_loses_no_acknowledged_write() {
 }
 
 /// Fills the file system.
-pub fn fill(path: &std::path::Path) {
+pub(crate) fn fill(path: &std::path::Path) {
     use std::io::Write;
     let mut file = std::fs::File::create(path).expect("ballast");
     let zeros = vec![0; 1 << 16];

@@ -73,7 +73,7 @@ fn damage_store(member: &Member) {
     flip(&table, size(&table) / 2);
 }
 
-pub fn damage_log(member: &Member) {
+pub(crate) fn damage_log(member: &Member) {
     flip(
         &files(&member.data_dir().join("member/wal"), "wal")
             .into_iter()
@@ -112,7 +112,7 @@ async fn read_all(member: &Member) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub async fn wait_for_metric(member: &Member, line: &str) {
+pub(crate) async fn wait_for_metric(member: &Member, line: &str) {
     eventually(TIMEOUT, async || {
         let (_, metrics) = e2e::get(member.client_port, "/metrics").await?;
         anyhow::ensure!(

@@ -8,10 +8,10 @@ use prerequisites::needs;
 use std::process::Command;
 use std::time::Duration;
 
-pub const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs `quoratectl`. Returns whether it has succeeded, and its standard output and standard error.
-pub fn ctl(endpoints: &[String], args: &[&str]) -> (bool, String) {
+pub(crate) fn ctl(endpoints: &[String], args: &[&str]) -> (bool, String) {
     let output = Command::new(binary("QUORATECTL_BIN", "quoratectl"))
         .args(["--endpoints", &endpoints.join(",")])
         .args(args)
@@ -22,7 +22,7 @@ pub fn ctl(endpoints: &[String], args: &[&str]) -> (bool, String) {
 }
 
 /// Sends each kind of request to a replica, which must still be a learner.
-pub async fn use_whole_api(cluster: &Cluster, replica: usize) {
+pub(crate) async fn use_whole_api(cluster: &Cluster, replica: usize) {
     let mut client = cluster.client_of(replica).await;
     let mut watch = client.watch("watched", None).await.expect("a watch");
     assert!(

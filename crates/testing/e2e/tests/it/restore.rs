@@ -12,7 +12,7 @@ fn utl(args: &[&str]) -> Output {
 }
 
 /// Returns the output of a successful command.
-pub fn ok(args: &[&str]) -> String {
+pub(crate) fn ok(args: &[&str]) -> String {
     let output = utl(args);
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{args:?}: {error}");
@@ -20,7 +20,7 @@ pub fn ok(args: &[&str]) -> String {
 }
 
 /// Returns exit code and standard error of a command that must fail.
-pub fn refused(args: &[&str]) -> (i32, String) {
+pub(crate) fn refused(args: &[&str]) -> (i32, String) {
     let output = utl(args);
     let error = String::from_utf8_lossy(&output.stderr).into_owned();
     (output.status.code().expect("the process exits by itself"), error)

@@ -7,7 +7,7 @@ use prerequisites::needs;
 use std::process::Command;
 
 /// Converts the data directory of a member. Returns the message of a failure.
-pub fn revert(member: &Member) -> Result<(), String> {
+pub(crate) fn revert(member: &Member) -> Result<(), String> {
     let mut command = Command::new(binary("QUORATEUTL_BIN", "quorateutl"));
     command
         .args(["revert", "--timeout=1s", "--data-dir"])

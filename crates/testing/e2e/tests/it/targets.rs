@@ -5,14 +5,14 @@ use std::time::Duration;
 
 /// The server that the clients of a test connect to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Target {
+pub(crate) enum Target {
     Member,
     Proxy,
 }
 
 impl Target {
     /// Starts the proxy in front of a member, if it is the target.
-    pub async fn proxy(self, member: &Member, flags: &[&str]) -> Option<Member> {
+    pub(crate) async fn proxy(self, member: &Member, flags: &[&str]) -> Option<Member> {
         match self {
             Target::Member => None,
             Target::Proxy => Some(started(member.grpc_proxy(flags)).await),
@@ -21,7 +21,7 @@ impl Target {
 }
 
 /// Starts a proxy, and waits until it reaches the cluster.
-pub async fn started(mut proxy: Member) -> Member {
+pub(crate) async fn started(mut proxy: Member) -> Member {
     proxy.start();
     eventually(Duration::from_secs(60), async || {
         let (status, text) = get(proxy.client_port, "/health").await?;

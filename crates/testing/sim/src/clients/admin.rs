@@ -11,7 +11,7 @@ use model::pb::etcdserverpb as pb;
 const MEMBERS_MAX: usize = 5;
 
 /// Runs until all faults have ended. Changes in progress then stay unfinished.
-pub async fn run(mut client: Client, config: SimConfig) {
+pub(super) async fn run(mut client: Client, config: SimConfig) {
     let mut number = 100;
     loop {
         client.sleep(300, 1500).await;

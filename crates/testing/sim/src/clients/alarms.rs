@@ -8,7 +8,7 @@ use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 
 /// Raises and clears the alarm until all faults have ended.
-pub async fn run(mut client: Client) {
+pub(super) async fn run(mut client: Client) {
     while !client.is_healed() {
         client.sleep(500, 6000).await;
         let member = client.rng.within(1, 2);
@@ -21,7 +21,7 @@ pub async fn run(mut client: Client) {
 }
 
 /// Returns the request that clears the alarm of a member.
-pub fn clear(member: u64) -> Request {
+pub(super) fn clear(member: u64) -> Request {
     set(AlarmAction::Deactivate, member)
 }
 

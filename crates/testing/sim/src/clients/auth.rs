@@ -11,12 +11,12 @@ use model::pb::authpb::{Permission, UserAddOptions};
 use model::pb::etcdserverpb as pb;
 
 /// Number of users besides root.
-pub const USERS: u64 = 3;
+pub(super) const USERS: u64 = 3;
 /// Number of roles besides root.
 const ROLES: u64 = 3;
 
 /// Creates users and roles, then changes them until all faults have ended.
-pub async fn run(mut client: Client, config: SimConfig) {
+pub(super) async fn run(mut client: Client, config: SimConfig) {
     let mut setting_up = vec![add_user("root"), grant_role("root", "root")];
     for number in 0..ROLES {
         setting_up.push(add_role(&format!("r{number}")));

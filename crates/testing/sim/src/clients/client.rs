@@ -13,7 +13,7 @@ use support::seeded_bugs::SeededBug;
 use tokio::sync::oneshot;
 
 /// One client.
-pub struct Client {
+pub(super) struct Client {
     /// Name, unique within the run.
     pub name: String,
     /// Source of random numbers.
@@ -37,7 +37,7 @@ pub(super) enum Identity {
 
 impl Client {
     /// Calls the preferred or a random member, and waits for the response for a limited time.
-    pub async fn call(&mut self, call: Call) -> Outcome {
+    pub(super) async fn call(&mut self, call: Call) -> Outcome {
         let to = {
             let shared = self.shared.lock();
             match self.pinned {
@@ -54,7 +54,7 @@ impl Client {
     }
 
     /// Calls one member.
-    pub async fn call_member(&mut self, to: usize, call: Call) -> Outcome {
+    pub(super) async fn call_member(&mut self, to: usize, call: Call) -> Outcome {
         let deadline = Duration::from_millis(self.rng.within(300, 8000));
         let user = self.user();
         let response = {
@@ -122,33 +122,33 @@ impl Client {
     }
 
     /// Sleeps for a random time within the bounds.
-    pub async fn sleep(&mut self, low_ms: u64, high_ms: u64) {
+    pub(super) async fn sleep(&mut self, low_ms: u64, high_ms: u64) {
         let time = self.rng.within(low_ms, high_ms.max(low_ms));
         tokio::time::sleep(Duration::from_millis(time)).await;
     }
 
     /// Returns whether the client must stop.
-    pub fn is_over(&self) -> bool {
+    pub(super) fn is_over(&self) -> bool {
         self.shared.lock().stop
     }
 
     /// Returns the members with an active NOSPACE alarm.
-    pub fn alarms(&self) -> Vec<u64> {
+    pub(super) fn alarms(&self) -> Vec<u64> {
         self.shared.lock().checker.auth.members_without_space().collect()
     }
 
     /// Returns whether all faults have ended.
-    pub fn is_healed(&self) -> bool {
+    pub(super) fn is_healed(&self) -> bool {
         self.shared.lock().healed
     }
 
     /// Returns true time.
-    pub fn now(&self) -> Nanos {
+    pub(super) fn now(&self) -> Nanos {
         self.shared.lock().now
     }
 
     /// Returns a value that no client has written before.
-    pub fn fresh_value(&mut self) -> bytes::Bytes {
+    pub(super) fn fresh_value(&mut self) -> bytes::Bytes {
         let mut shared = self.shared.lock();
         shared.next += 1;
         format!("{}.{}", self.name, shared.next).into()

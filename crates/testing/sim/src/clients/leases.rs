@@ -7,7 +7,7 @@ use model::LeaseId;
 use model::pb::etcdserverpb as pb;
 
 /// Runs a client that uses one lease after the other.
-pub async fn run(mut client: Client) {
+pub(super) async fn run(mut client: Client) {
     while !client.is_over() {
         let id = (client.rng.next() >> 16) as i64 | 1;
         let ttl = client.rng.within(1, 6) as i64;
@@ -53,7 +53,7 @@ pub async fn run(mut client: Client) {
 }
 
 /// Revokes a lease, and tries to renew it at a random member. None may renew a lease whose end is known.
-pub async fn revoke(client: &mut Client, id: LeaseId) {
+pub(super) async fn revoke(client: &mut Client, id: LeaseId) {
     client.call(Call::Revoke(id)).await;
     let member = *client.rng.pick(&client.shared.lock().endpoints);
     client.call_member(member, Call::KeepAlive(id)).await;

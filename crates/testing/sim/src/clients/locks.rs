@@ -17,7 +17,7 @@ const LOCK: Bytes = Bytes::from_static(b"klock");
 const COUNTER: Bytes = Bytes::from_static(b"kounter");
 
 /// Runs a client that takes the lock repeatedly.
-pub async fn run(mut client: Client) {
+pub(super) async fn run(mut client: Client) {
     while !client.is_over() {
         let id = (client.rng.next() >> 16) as i64 | 1;
         let ttl = client.rng.within(1, 3) as i64;

@@ -18,14 +18,14 @@ use crate::world::rng::Rng;
 use crate::world::time::Nanos;
 use client::{Client, Identity};
 use parking_lot::Mutex;
-pub use shared::{ClusterCommand, SharedState};
+pub(crate) use shared::{ClusterCommand, SharedState};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
 /// All clients of a run, with their runtime.
-pub struct Clients {
+pub(crate) struct Clients {
     runtime: Runtime,
     at: Nanos,
     shared: Arc<Mutex<SharedState>>,
@@ -42,7 +42,7 @@ fn identity(config: &SimConfig) -> Identity {
 
 impl Clients {
     /// Starts all clients.
-    pub fn start(
+    pub(crate) fn start(
         shared: Arc<Mutex<SharedState>>,
         config: &SimConfig,
         rng: &mut Rng,
@@ -114,7 +114,7 @@ impl Clients {
 
     /// Starts the client that must complete a write after all faults have ended. The receiver gets the time that it
     /// took.
-    pub fn check_liveness(&self, rng: Rng) -> oneshot::Receiver<Nanos> {
+    pub(crate) fn check_liveness(&self, rng: Rng) -> oneshot::Receiver<Nanos> {
         let (sender, receiver) = oneshot::channel();
         let client = Client {
             name: "life".to_owned(),
@@ -128,7 +128,7 @@ impl Clients {
     }
 
     /// Advances the clients' runtime to `now` and runs its ready tasks.
-    pub fn run_ready(&mut self, now: Nanos) {
+    pub(crate) fn run_ready(&mut self, now: Nanos) {
         let ahead = Duration::from_nanos(now.saturating_sub(self.at));
         self.at = now;
         self.runtime.block_on(async {

@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 
 /// State that the clients share with the simulation.
 #[derive(Default)]
-pub struct SharedState {
+pub(crate) struct SharedState {
     /// True time.
     pub now: Nanos,
     /// Checks every response.
@@ -59,7 +59,7 @@ pub(super) struct Waiting {
 
 /// Commands of clients to the simulation.
 #[derive(Clone, Debug)]
-pub enum ClusterCommand {
+pub(crate) enum ClusterCommand {
     /// Starts a machine for an added member. Contains all members as returned by the cluster.
     Start(u64, Vec<pb::Member>),
     /// The member was removed from the cluster.
@@ -68,7 +68,7 @@ pub enum ClusterCommand {
 
 /// Outcome of a call.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Outcome {
+pub(super) enum Outcome {
     /// The request was applied.
     Done(CallResponse),
     /// The request was definitely not applied.
@@ -79,7 +79,7 @@ pub enum Outcome {
 
 impl SharedState {
     /// Returns the state of the clients of a history, before their first call.
-    pub fn new(history: usize, outbox: Outbox, trace: Arc<Mutex<EventTrace>>) -> SharedState {
+    pub(crate) fn new(history: usize, outbox: Outbox, trace: Arc<Mutex<EventTrace>>) -> SharedState {
         SharedState {
             outbox,
             trace,
@@ -89,17 +89,17 @@ impl SharedState {
     }
 
     /// Returns the history whose clients have sent the call or watch with this number.
-    pub fn history_of(number: u64) -> usize {
+    pub(crate) fn history_of(number: u64) -> usize {
         (number >> 32) as usize
     }
 
     /// Adds a line to the trace.
-    pub fn record(&mut self, line: &str) {
+    pub(crate) fn record(&mut self, line: &str) {
         self.trace.lock().record(self.now, line);
     }
 
     /// Keeps the violation if it is the first.
-    pub fn check(&mut self, check: Result<(), Violation>) {
+    pub(crate) fn check(&mut self, check: Result<(), Violation>) {
         if let Err(violation) = check
             && self.violation.is_none()
         {
@@ -108,7 +108,12 @@ impl SharedState {
     }
 
     /// Checks a response and wakes the client that waits for it.
-    pub fn on_response(&mut self, number: u64, response: node::Result<CallResponse>, applied: Range<u64>) {
+    pub(crate) fn on_response(
+        &mut self,
+        number: u64,
+        response: node::Result<CallResponse>,
+        applied: Range<u64>,
+    ) {
         let Some(Waiting {
             member,
             mut pending,
@@ -135,7 +140,7 @@ impl SharedState {
     }
 
     /// Checks a response on a watch and passes it to the reader. `None` ends the stream.
-    pub fn on_watch_response(&mut self, number: u64, response: Option<pb::WatchResponse>) {
+    pub(crate) fn on_watch_response(&mut self, number: u64, response: Option<pb::WatchResponse>) {
         let Some(watch) = self.watches.get_mut(&number) else {
             return;
         };
@@ -191,12 +196,12 @@ fn summarize(response: &node::Result<CallResponse>) -> String {
 
 impl SharedState {
     /// Returns the member that serves a watch, or `None` if the watch has no reader.
-    pub fn serving(&self, number: u64) -> Option<usize> {
+    pub(crate) fn serving(&self, number: u64) -> Option<usize> {
         self.streams.get(&number).map(|(member, _)| *member)
     }
 
     /// Ends all watch streams, so that their clients choose members again.
-    pub fn close_streams(&mut self) {
+    pub(crate) fn close_streams(&mut self) {
         self.streams.clear();
     }
 }

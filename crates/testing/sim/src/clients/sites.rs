@@ -6,7 +6,7 @@ use crate::call::{Call, CallResponse};
 use crate::config::SimConfig;
 
 /// Runs until all faults have ended.
-pub async fn run(mut client: Client, config: SimConfig) {
+pub(super) async fn run(mut client: Client, config: SimConfig) {
     let mut to_standby = true;
     loop {
         client.sleep(100, 600).await;

@@ -13,7 +13,7 @@ use model::pb::etcdserverpb::request_op::Request as Op;
 use tokio::sync::oneshot;
 
 /// Runs a client that mixes all kinds of KV requests.
-pub async fn run(mut client: Client, config: SimConfig) {
+pub(super) async fn run(mut client: Client, config: SimConfig) {
     let think_time = config.think_time / MILLI;
     // Newest revision in any response, for reads of past revisions.
     let mut seen = 1;
@@ -27,7 +27,7 @@ pub async fn run(mut client: Client, config: SimConfig) {
 }
 
 /// Runs a client that compacts.
-pub async fn compact(mut client: Client) {
+pub(super) async fn compact(mut client: Client) {
     let mut last = 0;
     while !client.is_over() {
         client.sleep(100, 2000).await;
@@ -65,7 +65,7 @@ fn newest_delete(client: &Client) -> Option<i64> {
 }
 
 /// Writes until a write succeeds, and sends the time that this took.
-pub async fn check_liveness(mut client: Client, done: oneshot::Sender<Nanos>) {
+pub(super) async fn check_liveness(mut client: Client, done: oneshot::Sender<Nanos>) {
     let began = client.now();
     loop {
         let members = client.shared.lock().endpoints.clone();

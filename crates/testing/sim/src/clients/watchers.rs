@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// Runs a client that resumes its watch until the history is compacted.
-pub async fn run(mut client: Client, config: SimConfig) {
+pub(super) async fn run(mut client: Client, config: SimConfig) {
     // Range and position of the previous watch.
     let mut resume: Option<WatchChecker> = None;
     while !client.is_over() {

@@ -7,8 +7,8 @@ mod pattern;
 mod recorder;
 mod restart;
 
-pub use recorder::CrashImageRecorder;
-pub use restart::RestartWorkers;
+pub(crate) use recorder::CrashImageRecorder;
+pub(crate) use restart::RestartWorkers;
 
 use crate::config::SimConfig;
 use crate::run::{Failure, Report, play, run_with};

@@ -4,7 +4,7 @@ use crate::world::rng::Rng;
 use wal::CrashPolicy;
 
 /// One way to lose unsynced data.
-pub struct CrashPattern {
+pub(super) struct CrashPattern {
     number: usize,
     rng: Rng,
     /// Survival rate in percent, for the random patterns.
@@ -15,13 +15,13 @@ pub struct CrashPattern {
 
 impl CrashPattern {
     /// Number of patterns.
-    pub const COUNT: usize = 8;
+    pub(super) const COUNT: usize = 8;
 
     /// Creates pattern `number`.
     ///
     /// 0 keeps nothing. 1 keeps everything, as if only the process had died. 2 keeps names without content, 3 content
     /// without names, 4 a prefix of each, 5 a suffix. All others keep a random subset.
-    pub fn new(number: usize, mut rng: Rng) -> CrashPattern {
+    pub(super) fn new(number: usize, mut rng: Rng) -> CrashPattern {
         CrashPattern {
             number,
             percent: *rng.pick(&[20, 50, 50, 80]),
@@ -31,7 +31,7 @@ impl CrashPattern {
     }
 
     /// Returns the description for messages.
-    pub fn name(&self) -> &'static str {
+    pub(super) fn name(&self) -> &'static str {
         match self.number {
             0 => "nothing unsynced kept",
             1 => "everything kept",
@@ -44,7 +44,7 @@ impl CrashPattern {
     }
 
     /// Returns the number of batches after the last flush that reached the store's disk.
-    pub fn batches(&mut self) -> usize {
+    pub(super) fn batches(&mut self) -> usize {
         match self.number {
             0 | 3 => 0,
             1 | 2 => usize::MAX,

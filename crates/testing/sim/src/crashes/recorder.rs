@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use wal::MemoryDir;
 
 /// Captures crash images of all machines of a run and sends them to the restart workers.
-pub struct CrashImageRecorder {
+pub(crate) struct CrashImageRecorder {
     patterns: usize,
     rng: Mutex<Rng>,
     images: SyncSender<Image>,
@@ -44,7 +44,7 @@ struct Recorded {
 
 /// State that other members rely on, because a message announced it.
 #[derive(Clone, Copy, Default, Debug)]
-pub struct Promised {
+pub(crate) struct Promised {
     /// Newest term in which the member has sent a response or a vote.
     pub term: u64,
     /// Index up to which it has reported its log as durable in that term.
@@ -53,7 +53,7 @@ pub struct Promised {
 
 impl CrashImageRecorder {
     /// Creates a recorder that captures `patterns` images at each crash point.
-    pub fn new(seed: u64, patterns: usize, images: SyncSender<Image>) -> CrashImageRecorder {
+    pub(crate) fn new(seed: u64, patterns: usize, images: SyncSender<Image>) -> CrashImageRecorder {
         CrashImageRecorder {
             patterns,
             rng: Mutex::new(Rng::new(seed)),
@@ -65,7 +65,7 @@ impl CrashImageRecorder {
     }
 
     /// Starts to record a machine.
-    pub fn watch(self: &Arc<Self>, machine: &NodeSetup) {
+    pub(crate) fn watch(self: &Arc<Self>, machine: &NodeSetup) {
         let id = machine.host;
         let member = Recorded {
             bootstrap: machine.bootstrap.clone(),
@@ -87,17 +87,17 @@ impl CrashImageRecorder {
     }
 
     /// Returns the number of crash points captured.
-    pub fn points(&self) -> u64 {
+    pub(crate) fn points(&self) -> u64 {
         self.points.load(Ordering::Relaxed)
     }
 
     /// Sets true time.
-    pub fn set_time(&self, now: Nanos) {
+    pub(crate) fn set_time(&self, now: Nanos) {
         self.now.store(now, Ordering::Relaxed);
     }
 
     /// Records the state that `envelope` announces: from now on a restart must preserve it.
-    pub fn sent(&self, envelope: &Envelope) {
+    pub(crate) fn sent(&self, envelope: &Envelope) {
         let (Endpoint::Host(id), Message::Raft(messages)) = (envelope.from, &envelope.message) else {
             return;
         };
@@ -124,7 +124,7 @@ impl CrashImageRecorder {
     }
 
     /// Captures every member whose stores have changed since its last image. Called after each event.
-    pub fn turn(&self) {
+    pub(crate) fn turn(&self) {
         let mut changed = Vec::new();
         for (id, member) in self.members.lock().iter_mut() {
             let generation = member.stores.generation();
@@ -176,7 +176,7 @@ impl CrashImageRecorder {
 }
 
 /// Hard-links the files of a member's directory. Copies the files that are rewritten in place.
-pub fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+pub(super) fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let (source, target) = (entry.path(), to.join(entry.file_name()));

@@ -27,7 +27,7 @@ const WAITING_MAX: usize = 64;
 const TURNS_MAX: u64 = 100;
 
 /// Member as a power failure has left it.
-pub struct Image {
+pub(crate) struct Image {
     /// Number of its host.
     pub host: usize,
     /// Bootstrap options of the member.
@@ -54,7 +54,7 @@ pub struct Image {
 
 /// Results of all restarts.
 #[derive(Default, Debug)]
-pub struct Findings {
+pub(crate) struct Findings {
     /// Number of restarts.
     pub restarts: u64,
     /// Number of entries applied again.
@@ -66,7 +66,7 @@ pub struct Findings {
 
 impl Findings {
     /// Checks that no restart failed, and that every recovered state also occurred in the run.
-    pub fn check(&self, digests: &Digests) -> Result<(), Violation> {
+    pub(crate) fn check(&self, digests: &Digests) -> Result<(), Violation> {
         if let Some(violation) = &self.violation {
             return Err(violation.clone());
         }
@@ -101,7 +101,7 @@ impl Findings {
 }
 
 /// Threads that restart members.
-pub struct RestartWorkers {
+pub(crate) struct RestartWorkers {
     images: SyncSender<Image>,
     workers: Vec<JoinHandle<()>>,
     findings: Arc<Mutex<Findings>>,
@@ -109,7 +109,7 @@ pub struct RestartWorkers {
 
 impl RestartWorkers {
     /// Starts one thread per processor.
-    pub fn start(config: &SimConfig) -> RestartWorkers {
+    pub(crate) fn start(config: &SimConfig) -> RestartWorkers {
         let (images, waiting) = sync_channel(WAITING_MAX);
         let waiting = Arc::new(Mutex::new(waiting));
         let findings = Arc::new(Mutex::new(Findings::default()));
@@ -128,12 +128,12 @@ impl RestartWorkers {
     }
 
     /// Returns the sender for images.
-    pub fn sender(&self) -> SyncSender<Image> {
+    pub(crate) fn sender(&self) -> SyncSender<Image> {
         self.images.clone()
     }
 
     /// Waits until all images are checked. All senders must have been dropped.
-    pub fn finish(self) -> Findings {
+    pub(crate) fn finish(self) -> Findings {
         drop(self.images);
         for worker in self.workers {
             let _ = worker.join();

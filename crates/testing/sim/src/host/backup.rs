@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// The backup settings of a member.
 #[derive(Clone)]
-pub struct Backup {
+pub(crate) struct Backup {
     pub destination: MemoryDestination,
     /// Number of the destination.
     pub number: u64,
@@ -35,7 +35,7 @@ impl std::fmt::Debug for Backup {
 
 impl Backup {
     /// Returns the settings for a new, empty destination.
-    pub fn new(clock: Arc<SkewedClock>, number: u64) -> Backup {
+    pub(crate) fn new(clock: Arc<SkewedClock>, number: u64) -> Backup {
         Backup {
             destination: MemoryDestination::new(move || clock.time_of_day().as_millis() as u64),
             number,
@@ -48,12 +48,16 @@ impl Backup {
         Key::parse(&format!("{:02x}", self.key).repeat(32)).filter(|_| self.key > 0)
     }
 
-    pub fn marks(&self) -> Arc<DestinationMarks> {
+    pub(crate) fn marks(&self) -> Arc<DestinationMarks> {
         Arc::new(DestinationMarks::opened(self.destination.open(), self.key()))
     }
 
     /// Returns the task that uploads for a node.
-    pub fn uploader(&self, archive: Arc<Archive>, node: Handle) -> impl Future<Output = ()> + Send + use<> {
+    pub(crate) fn uploader(
+        &self,
+        archive: Arc<Archive>,
+        node: Handle,
+    ) -> impl Future<Output = ()> + Send + use<> {
         let options = backup::Options {
             destination: self.number.to_string(),
             interval: Duration::from_secs(1),
@@ -66,7 +70,7 @@ impl Backup {
     }
 
     /// Runs `read` on another thread, because a reader blocks on a runtime of its own.
-    pub fn read<T: Send, E: ToString>(
+    pub(crate) fn read<T: Send, E: ToString>(
         &self,
         read: impl FnOnce(&Reader) -> Result<T, E> + Send,
     ) -> Result<T, String> {
@@ -78,11 +82,11 @@ impl Backup {
         std::thread::scope(|scope| scope.spawn(run).join()).map_err(|_| "a reader has panicked".to_owned())?
     }
 
-    pub fn members(&self) -> Result<Vec<Member>, String> {
+    pub(crate) fn members(&self) -> Result<Vec<Member>, String> {
         self.read(backup::bootstrap::backup_members).map_err(refusal)
     }
 
-    pub fn stage(
+    pub(crate) fn stage(
         &self,
         open_store: &StoreOpener,
         staging: &Staging,
@@ -94,7 +98,7 @@ impl Backup {
     }
 
     /// Does the work of `quorateutl restore --latest`.
-    pub fn restore_latest(&self, volume: &Volume) -> Result<Arc<mvcc::View>, String> {
+    pub(crate) fn restore_latest(&self, volume: &Volume) -> Result<Arc<mvcc::View>, String> {
         let open_store = volume.opener();
         self.read(|reader| {
             let context = backup::restore::Context {

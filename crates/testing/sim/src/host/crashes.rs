@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::{fs, io};
 
 /// Text of the error with which a disk operation stands for a crash.
-pub const CRASH: &str = "the process was killed";
+pub(crate) const CRASH: &str = "the process was killed";
 
 /// A planned crash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -25,7 +25,7 @@ pub struct Crash {
 
 /// The crashes of one host. Clones share them.
 #[derive(Clone, Default)]
-pub struct Crashes(Arc<Mutex<State>>);
+pub(crate) struct Crashes(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
@@ -37,16 +37,16 @@ struct State {
 
 impl Crashes {
     /// Lets starts and tools find no links. A node still replaces their pointer by one.
-    pub fn remove_links(&self) {
+    pub(crate) fn remove_links(&self) {
         self.0.lock().lacks_links = true;
     }
 
-    pub fn plan(&self, crash: Option<Crash>) {
+    pub(crate) fn plan(&self, crash: Option<Crash>) {
         self.0.lock().planned = crash;
     }
 
     /// Follows the changes below `root` from now on, if a crash is planned.
-    pub fn follow(&self, root: &Path) -> io::Result<()> {
+    pub(crate) fn follow(&self, root: &Path) -> io::Result<()> {
         let mut state = self.0.lock();
         if state.planned.is_some() && state.journal.is_none() {
             state.journal = Some(Journal::begin(root)?);
@@ -55,17 +55,17 @@ impl Crashes {
     }
 
     /// Regards all changes so far as durable. Must precede changes whose syncs this does not see.
-    pub fn settle(&self) {
+    pub(crate) fn settle(&self) {
         self.0.lock().journal = None;
     }
 
-    pub fn has_struck(&self) -> bool {
+    pub(crate) fn has_struck(&self) -> bool {
         self.0.lock().planned.is_some_and(|crash| crash.after == 0)
     }
 
     /// Ends the crash that has struck, after its process has ended. Half of the kills are followed by a power failure, which
     /// also loses what the killed process has not synced.
-    pub fn finish(&self, rng: &mut Rng) -> io::Result<()> {
+    pub(crate) fn finish(&self, rng: &mut Rng) -> io::Result<()> {
         let mut state = self.0.lock();
         let loss = state.planned.take().map_or(Loss::Nothing, |crash| crash.loss);
         if loss == Loss::Nothing && state.journal.is_some() && rng.percent(50) {
@@ -82,7 +82,7 @@ impl Crashes {
     }
 
     /// Counts an operation. Fails if the crash has struck, so that the process does no more than its cleanup.
-    pub fn step(&self, synced: Option<u64>) -> io::Result<()> {
+    pub(crate) fn step(&self, synced: Option<u64>) -> io::Result<()> {
         let State { planned, journal, .. } = &mut *self.0.lock();
         let Some(crash) = planned else {
             return Ok(());
@@ -99,7 +99,7 @@ impl Crashes {
         }
     }
 
-    pub fn disk(&self) -> Disk {
+    pub(crate) fn disk(&self) -> Disk {
         let crashes = self.clone();
         let disk = Disk::observed(move |step| match step {
             Step::Changed => crashes.step(None),
@@ -113,7 +113,7 @@ impl Crashes {
     }
 
     /// Returns the directory of a log whose operations count too.
-    pub fn log(&self, files: wal::Disk) -> Arc<dyn wal::Dir> {
+    pub(crate) fn log(&self, files: wal::Disk) -> Arc<dyn wal::Dir> {
         Arc::new(Log {
             path: wal::Dir::path(&files).into(),
             files,

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot::{self, Sender};
 
 /// A request to a peer URL.
-pub enum Request {
+pub(crate) enum Request {
     Probe(Option<Caller>, Sender<Answer>),
     /// A connection attempt. The response is whether the port is closed.
     Connect(Sender<bool>),
@@ -37,7 +37,7 @@ pub enum Request {
 
 /// The requests of one host that were not delivered yet, with their URLs.
 #[derive(Clone, Default)]
-pub struct Requests(pub Arc<Mutex<Vec<(String, Request)>>>);
+pub(crate) struct Requests(pub Arc<Mutex<Vec<(String, Request)>>>);
 
 impl Requests {
     /// Never completes if the request or its response is lost.
@@ -75,7 +75,7 @@ impl Network for Requests {
 }
 
 /// The process of a host during its start.
-pub struct Surroundings {
+pub(crate) struct Surroundings {
     pub url: String,
     pub flags: Flags,
     pub open_store: StoreOpener,

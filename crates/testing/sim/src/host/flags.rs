@@ -6,7 +6,7 @@ use state_machine::membership::{Cluster, InitialCluster};
 
 /// The settings of a member that an operator writes.
 #[derive(Clone, Debug, Default)]
-pub struct Flags {
+pub(crate) struct Flags {
     pub name: String,
     pub initial_cluster: String,
     pub token: String,
@@ -25,7 +25,7 @@ pub struct Flags {
 
 impl Flags {
     /// Returns the cluster that these flags found.
-    pub fn founder(&self) -> Result<NewMember, String> {
+    pub(crate) fn founder(&self) -> Result<NewMember, String> {
         let members = InitialCluster::parse(&self.initial_cluster).map_err(|error| error.to_string())?;
         let cluster = Cluster::bootstrap(&members, &self.token).map_err(|error| error.to_string())?;
         let own = cluster

@@ -58,7 +58,7 @@ struct Contents {
 }
 
 /// The changes below a directory since a moment at which everything was durable.
-pub struct Journal {
+pub(crate) struct Journal {
     root: PathBuf,
     /// Open files, so that their inodes are not used again.
     pinned: BTreeMap<u64, File>,
@@ -70,7 +70,7 @@ pub struct Journal {
 }
 
 impl Journal {
-    pub fn begin(root: &Path) -> io::Result<Journal> {
+    pub(crate) fn begin(root: &Path) -> io::Result<Journal> {
         let mut journal = Journal {
             root: root.to_owned(),
             pinned: BTreeMap::new(),
@@ -84,7 +84,7 @@ impl Journal {
     }
 
     /// Records the changes of one step. `synced` is the inode that the step has made durable.
-    pub fn record(&mut self, synced: Option<u64>) -> io::Result<()> {
+    pub(crate) fn record(&mut self, synced: Option<u64>) -> io::Result<()> {
         self.step += 1;
         self.scan(&self.root.clone(), false)?;
         synced.into_iter().for_each(|inode| self.sync(inode));
@@ -92,7 +92,7 @@ impl Journal {
     }
 
     /// Replaces the tree by the state after a power failure at the last recorded step.
-    pub fn lose(self, loss: Loss, rng: &mut Rng) -> io::Result<()> {
+    pub(crate) fn lose(self, loss: Loss, rng: &mut Rng) -> io::Result<()> {
         let root = fs::metadata(&self.root)?.ino();
         fs::remove_dir_all(&self.root)?;
         self.write(root, &self.root, &mut |step| match loss {

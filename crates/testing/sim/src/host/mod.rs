@@ -1,14 +1,14 @@
 //! A machine with an address, flags and a volume. It plays the part of the crate `member` and of a service manager.
 
-pub mod backup;
-pub mod crashes;
-pub mod environment;
+pub(crate) mod backup;
+pub(crate) mod crashes;
+pub(crate) mod environment;
 mod flags;
-pub mod journal;
-pub mod volume;
-pub mod writes;
+pub(crate) mod journal;
+pub(crate) mod volume;
+pub(crate) mod writes;
 
-pub use flags::Flags;
+pub(crate) use flags::Flags;
 
 use self::crashes::Crashes;
 use self::environment::{Requests, Surroundings};
@@ -31,10 +31,10 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
 /// The `--target-voters` of runs with automatic replacement, and the size that the operator maintains.
-pub const VOTERS: usize = 3;
+pub(crate) const VOTERS: usize = 3;
 /// The ways in which a host is slow.
 #[derive(Default)]
-pub struct Delays {
+pub(crate) struct Delays {
     /// The process is stopped (SIGSTOP) until this time.
     pub paused_until: Nanos,
     /// Duration of a pause that begins as soon as a background task has queued something for the raft engine.
@@ -55,7 +55,7 @@ pub struct Delays {
     pub(crate) stops_in_backlog: bool,
 }
 
-pub struct Host {
+pub(crate) struct Host {
     pub url: String,
     pub flags: Flags,
     pub volume: Volume,
@@ -87,7 +87,7 @@ pub struct Host {
 }
 
 /// A process within [`startup::start`].
-pub struct Starting {
+pub(crate) struct Starting {
     // Before the runtime, which it needs when it is dropped.
     future: Pin<Box<dyn Future<Output = Result<Started, Error>>>>,
     runtime: Runtime,
@@ -96,7 +96,7 @@ pub struct Starting {
 }
 
 /// The parts of a running process beside its node.
-pub struct Member {
+pub(crate) struct Member {
     pub started: Started,
     pub replacer: Option<Arc<MemberReplacer>>,
     pub archive: Option<Arc<Archive>>,
@@ -110,16 +110,16 @@ pub struct Member {
     pub has_served: bool,
 }
 
-pub fn url_of(host: usize) -> String {
+pub(crate) fn url_of(host: usize) -> String {
     format!("http://h{host}:2380")
 }
 
-pub fn initial_cluster(hosts: impl IntoIterator<Item = usize>) -> String {
+pub(crate) fn initial_cluster(hosts: impl IntoIterator<Item = usize>) -> String {
     Vec::from_iter(hosts.into_iter().map(|host| format!("h{host}={}", url_of(host)))).join(",")
 }
 
 impl Host {
-    pub fn new(number: usize, volume: Volume, rng: Rng) -> Host {
+    pub(crate) fn new(number: usize, volume: Volume, rng: Rng) -> Host {
         Host {
             url: url_of(number),
             flags: Flags::default(),
@@ -144,22 +144,22 @@ impl Host {
         }
     }
 
-    pub fn process(&self) -> Option<&Process> {
+    pub(crate) fn process(&self) -> Option<&Process> {
         self.process.as_ref()
     }
 
-    pub fn node(&self) -> Option<&Handle> {
+    pub(crate) fn node(&self) -> Option<&Handle> {
         self.process().map(|process| &process.node)
     }
 
     /// Returns the node if it serves clients.
-    pub fn serving(&self) -> Option<&Handle> {
+    pub(crate) fn serving(&self) -> Option<&Handle> {
         let (node, member) = self.node().zip(self.member.as_ref())?;
         let is_cleared = self.flags.is_earlier || ready(member.started.supervisor.cleared()).is_some();
         (is_cleared && ready(node.ready()).or(ready(node.members().stranded())).is_some()).then_some(node)
     }
 
-    pub fn settings(&self, config: &SimConfig) -> Settings {
+    pub(crate) fn settings(&self, config: &SimConfig) -> Settings {
         let mut settings = Settings::default();
         settings.name.clone_from(&self.flags.name);
         settings.peer_urls = vec![self.url.clone()];
@@ -183,7 +183,7 @@ impl Host {
     }
 
     /// Starts the process.
-    pub fn begin(&mut self, now: Nanos, config: &SimConfig) -> std::io::Result<()> {
+    pub(crate) fn begin(&mut self, now: Nanos, config: &SimConfig) -> std::io::Result<()> {
         self.crashes.follow(&self.volume.root)?;
         let mut surroundings = Surroundings {
             url: self.url.clone(),
@@ -219,7 +219,7 @@ impl Host {
     }
 
     /// Runs the start until it waits. Returns its result at its end.
-    pub fn continue_start(&mut self, now: Nanos) -> Option<Result<Started, Error>> {
+    pub(crate) fn continue_start(&mut self, now: Nanos) -> Option<Result<Started, Error>> {
         let Starting {
             future,
             runtime,
@@ -237,13 +237,13 @@ impl Host {
         Some(result)
     }
 
-    pub fn set_priority(&mut self, priority: u16) {
+    pub(crate) fn set_priority(&mut self, priority: u16) {
         self.priority = priority;
         self.node()
             .inspect(|node| node.raft().set_leader_priority(priority));
     }
 
-    pub fn prepare_node(&mut self, number: usize, started: &Started) -> NodeSetup {
+    pub(crate) fn prepare_node(&mut self, number: usize, started: &Started) -> NodeSetup {
         self.crashes.settle();
         self.volume.load_log();
         self.member_id = started.identity.member.0;
@@ -259,7 +259,7 @@ impl Host {
     }
 
     /// Starts the node, as the crate `member` does.
-    pub fn run(
+    pub(crate) fn run(
         &mut self,
         setup: &NodeSetup,
         mut started: Started,
@@ -322,7 +322,7 @@ impl Host {
     }
 
     /// Returns the reason why the running process ends by itself, if it does.
-    pub fn outcome(&self) -> Option<Error> {
+    pub(crate) fn outcome(&self) -> Option<Error> {
         let (process, member) = self.process().zip(self.member.as_ref())?;
         match process.outcome() {
             Some(_) if process.node.is_removed() => Some(Error::Removed),
@@ -342,7 +342,7 @@ impl Host {
     }
 
     /// Ends the process. With `power`, unsynced data in the page cache is lost as well.
-    pub fn kill(&mut self, power: bool, rng: &mut Rng) -> std::io::Result<()> {
+    pub(crate) fn kill(&mut self, power: bool, rng: &mut Rng) -> std::io::Result<()> {
         let (volume, delays) = (&mut self.volume, &mut self.delays);
         if let Some(member) = self.member.take() {
             volume.last_founding = member.started.supervisor.stage().borrow().id();
@@ -374,7 +374,7 @@ impl Host {
 }
 
 /// Returns the result of a future if it has one now.
-pub fn ready<T>(future: impl Future<Output = T>) -> Option<T> {
+pub(crate) fn ready<T>(future: impl Future<Output = T>) -> Option<T> {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(value) => Some(value),
         Poll::Pending => None,

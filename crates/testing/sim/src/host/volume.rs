@@ -13,10 +13,10 @@ use std::sync::Arc;
 use std::{fs, io};
 use wal::Dir;
 
-pub const SEGMENT_BYTES: u64 = 16 << 10;
+pub(crate) const SEGMENT_BYTES: u64 = 16 << 10;
 
 /// Places of the log on a volume: the default, a directory of its own, and one that it shares with the data directory.
-pub const LOG_DIRS: [&str; 3] = ["data/member/wal", "log", ""];
+pub(crate) const LOG_DIRS: [&str; 3] = ["data/member/wal", "log", ""];
 
 /// Files of the operator, in the data directory and in that of the log. No step may remove them.
 const OWN_FILES: [&[&str]; 2] = [
@@ -26,7 +26,7 @@ const OWN_FILES: [&[&str]; 2] = [
 
 /// The use of `--force-new-cluster` by the latest processes on a volume.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
-pub enum ForceFlag {
+pub(crate) enum ForceFlag {
     #[default]
     Absent,
     Given,
@@ -36,7 +36,7 @@ pub enum ForceFlag {
 
 /// The state of a volume when its repair began, or before its log was damaged.
 #[derive(Clone)]
-pub struct BeforeRepair {
+pub(crate) struct BeforeRepair {
     /// ID of the simulated store.
     pub store: String,
     /// `None` if too little of it is left.
@@ -49,7 +49,7 @@ pub struct BeforeRepair {
 
 /// A file system with a data directory and a log, and what the checks know about it.
 #[derive(Clone, Default)]
-pub struct Volume {
+pub(crate) struct Volume {
     pub root: PathBuf,
     /// The data directory.
     pub dir: PathBuf,
@@ -117,7 +117,7 @@ pub struct Volume {
 
 impl Volume {
     /// `log_dir` is one of [`LOG_DIRS`].
-    pub fn empty(root: PathBuf, log_dir: &str) -> io::Result<Volume> {
+    pub(crate) fn empty(root: PathBuf, log_dir: &str) -> io::Result<Volume> {
         let dir = root.join("data");
         fs::create_dir_all(&dir)?;
         fs::write(dir.join(bit_rot::ENABLED), "")?;
@@ -131,7 +131,7 @@ impl Volume {
     }
 
     /// Returns a copy as a disk snapshot makes it: the state after a crash.
-    pub fn copy_to(&self, root: PathBuf) -> io::Result<Volume> {
+    pub(crate) fn copy_to(&self, root: PathBuf) -> io::Result<Volume> {
         self.save_log()?;
         copy_tree(&self.root, &root)?;
         let log_dir = self.wal.strip_prefix(&self.root).map_err(io::Error::other)?;
@@ -149,7 +149,7 @@ impl Volume {
     }
 
     /// A member shows committed writes before its own log has them.
-    pub fn forget_unlogged_writes(&mut self) {
+    pub(crate) fn forget_unlogged_writes(&mut self) {
         if !self.writes.is_empty()
             && let Ok(log) = self.log()
         {
@@ -179,7 +179,7 @@ impl Volume {
     }
 
     /// Moves the log to the simulated disk. If it is unchanged since a kill, its last writes are still not durable.
-    pub fn load_log(&mut self) {
+    pub(crate) fn load_log(&mut self) {
         let real = self.real_log();
         if real != self.simulated_log() {
             self.disk = Disk::with_files(in_memory(real));
@@ -188,7 +188,7 @@ impl Volume {
     }
 
     /// Brings the real files of the log up to date.
-    pub fn save_log(&self) -> io::Result<()> {
+    pub(crate) fn save_log(&self) -> io::Result<()> {
         if !self.has_node {
             return Ok(());
         }
@@ -202,7 +202,7 @@ impl Volume {
     }
 
     /// Changes the log, whether a node runs or not.
-    pub fn change_log<T>(&mut self, change: impl FnOnce(&mut Disk) -> T) -> Result<T, Violation> {
+    pub(crate) fn change_log<T>(&mut self, change: impl FnOnce(&mut Disk) -> T) -> Result<T, Violation> {
         let has_node = self.has_node;
         if !has_node {
             self.load_log();
@@ -213,12 +213,12 @@ impl Volume {
         Ok(result)
     }
 
-    pub fn flip(&mut self, flip: Flip) -> Result<(), Violation> {
+    pub(crate) fn flip(&mut self, flip: Flip) -> Result<(), Violation> {
         self.flipped = Some(flip.clone());
         self.change_log(|disk| flip.apply(&disk.files()))
     }
 
-    pub fn is_damaged(&self) -> bool {
+    pub(crate) fn is_damaged(&self) -> bool {
         let repair = startup::repair::Record::load(&self.dir).ok().flatten();
         self.store_dir().join(bit_rot::ROTTEN).exists()
             || repair.is_some_and(|it| it.is_pending())
@@ -231,23 +231,23 @@ impl Volume {
     }
 
     /// Returns the path of the store: the link, or the directory that a file in its place names.
-    pub fn store_dir(&self) -> PathBuf {
+    pub(crate) fn store_dir(&self) -> PathBuf {
         let pointer = self.dir.join("member/store");
         std::fs::read_to_string(&pointer).map_or(pointer, |name| self.dir.join("member").join(name))
     }
 
-    pub fn store_path(&self) -> Result<PathBuf, Violation> {
+    pub(crate) fn store_path(&self) -> Result<PathBuf, Violation> {
         let store = data_dir::current_store(&self.dir).map_err(text)?;
         Ok(store.ok_or("the volume has no store")?)
     }
 
     /// Returns the store, which a running node shares.
-    pub fn current_store(&self) -> Result<Arc<dyn storage::Backend>, Violation> {
+    pub(crate) fn current_store(&self) -> Result<Arc<dyn storage::Backend>, Violation> {
         self.stores.open(&self.store_path()?).map_err(text)
     }
 
     /// Reads the log as it would be without a flipped bit.
-    pub fn log(&self) -> Result<wal::Recovered, Violation> {
+    pub(crate) fn log(&self) -> Result<wal::Recovered, Violation> {
         let copy = in_memory(if self.has_node {
             self.simulated_log()
         } else {
@@ -264,7 +264,7 @@ impl Volume {
     }
 
     /// Adds the operator's files to the directories of a running member.
-    pub fn add_operators_files(&mut self) -> io::Result<()> {
+    pub(crate) fn add_operators_files(&mut self) -> io::Result<()> {
         self.has_operators_files = true;
         for name in OWN_FILES[1] {
             self.disk.files().write(name, "the operator's".into());
@@ -273,7 +273,7 @@ impl Volume {
             .try_for_each(|path| fs::write(path, "the operator's"))
     }
 
-    pub fn check_operators_files(&self) -> Result<(), Violation> {
+    pub(crate) fn check_operators_files(&self) -> Result<(), Violation> {
         let mut expected = self.operators_files().filter(|_| self.has_operators_files);
         match expected.find(|path| !path.is_file()) {
             Some(path) => Err(format!("the operator's file {} was removed", path.display())),
@@ -281,7 +281,7 @@ impl Volume {
         }
     }
 
-    pub fn opener(&self) -> StoreOpener {
+    pub(crate) fn opener(&self) -> StoreOpener {
         let stores = self.stores.clone();
         Arc::new(move |dir: &Path| {
             fs::create_dir_all(dir).map_err(|error| storage::Error::Engine(error.to_string()))?;
@@ -290,7 +290,7 @@ impl Volume {
     }
 
     /// Does the work of `quorateutl snapshot restore` on an empty volume.
-    pub fn restore(
+    pub(crate) fn restore(
         &mut self,
         snapshot: &Path,
         member: &NewMember,
@@ -327,7 +327,7 @@ fn in_memory(files: BTreeMap<String, Vec<u8>>) -> wal::MemoryDir {
 }
 
 /// Returns the term and the index of the last entry.
-pub fn end_of(log: &wal::Recovered) -> (u64, u64) {
+pub(crate) fn end_of(log: &wal::Recovered) -> (u64, u64) {
     let last = log.entries.last().map(|entry| (entry.term, entry.index));
     last.unwrap_or((log.marker.term, log.marker.index))
 }

@@ -6,10 +6,10 @@ use mvcc::Read;
 use std::collections::BTreeSet;
 
 /// Numbers of writes.
-pub type Writes = BTreeSet<u32>;
+pub(crate) type Writes = BTreeSet<u32>;
 
 /// Returns the request that reads all of them.
-pub fn range() -> pb::RangeRequest {
+pub(crate) fn range() -> pb::RangeRequest {
     pb::RangeRequest {
         key: "\0".into(),
         range_end: "\x01".into(),
@@ -18,19 +18,19 @@ pub fn range() -> pb::RangeRequest {
     }
 }
 
-pub fn number(key: &[u8]) -> Option<u32> {
+pub(crate) fn number(key: &[u8]) -> Option<u32> {
     key.try_into()
         .ok()
         .filter(|_| key[0] == 0)
         .map(u32::from_be_bytes)
 }
 
-pub fn writes_in(response: pb::RangeResponse) -> Writes {
+pub(crate) fn writes_in(response: pb::RangeResponse) -> Writes {
     let found = response.kvs.into_iter().map(<KeyValue as prost::Message>::decode);
     found.filter_map(|kv| number(&kv.ok()?.key)).collect()
 }
 
 /// Returns the writes that a member has applied.
-pub fn writes_of(view: &impl Read) -> Writes {
+pub(crate) fn writes_of(view: &impl Read) -> Writes {
     writes_in(view.range(&range()).unwrap_or_default())
 }

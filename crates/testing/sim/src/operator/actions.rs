@@ -20,7 +20,7 @@ use std::fs;
 type Action = fn(&mut Operator<'_>, usize) -> Result<(), Violation>;
 
 /// Each gets a host that has flags.
-pub const ACTIONS: [(&str, Action); 49] = [
+pub(crate) const ACTIONS: [(&str, Action); 49] = [
     ("kill a slow founder", |run, host| run.kill_slow_founder(host)),
     ("suffer random faults", |run, _| run.suffer_faults()),
     ("run a clone beside its original", |run, host| {

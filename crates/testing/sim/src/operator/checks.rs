@@ -32,7 +32,7 @@ struct Acknowledged {
 
 /// The knowledge of the checks.
 #[derive(Default)]
-pub struct Checks {
+pub(crate) struct Checks {
     pub acts: authority::Acts,
     sent: u32,
     arrived: Arc<Mutex<Vec<Acknowledged>>>,
@@ -62,7 +62,7 @@ pub struct Checks {
 
 impl Checks {
     /// Returns a write that a state has without all writes before it. Such a state mixes two histories, or has a hole.
-    pub fn stray_write(&self, state: &Writes) -> Option<u32> {
+    pub(crate) fn stray_write(&self, state: &Writes) -> Option<u32> {
         let is_stray = |write: &u32| {
             self.histories
                 .get(write)
@@ -71,7 +71,7 @@ impl Checks {
         state.iter().copied().find(is_stray)
     }
 
-    pub fn acknowledged_in(&self, founding: Option<u128>) -> impl Iterator<Item = u32> {
+    pub(crate) fn acknowledged_in(&self, founding: Option<u128>) -> impl Iterator<Item = u32> {
         founding
             .and_then(|founding| self.acknowledged.get(&founding))
             .into_iter()
@@ -80,7 +80,7 @@ impl Checks {
     }
 
     /// Returns whether two hosts serve different histories, and have yet to report that.
-    pub fn has_conflicts(&self) -> bool {
+    pub(crate) fn has_conflicts(&self) -> bool {
         !self.conflicts.is_empty()
     }
 }

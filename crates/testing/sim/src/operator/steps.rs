@@ -9,10 +9,10 @@ use startup::Error;
 use std::path::PathBuf;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
-pub const HOSTS: usize = 5;
+pub(super) const HOSTS: usize = 5;
 const STEP: Nanos = 100 * MILLI;
 
-pub struct Operator<'a> {
+pub(crate) struct Operator<'a> {
     pub sim: &'a mut Simulation,
     /// Time at which the last partition has ended.
     pub healed_at: Nanos,
@@ -23,18 +23,18 @@ pub struct Operator<'a> {
 
 impl Operator<'_> {
     /// Stops a host until the operator starts it again.
-    pub fn stop(&mut self, host: usize) {
+    pub(crate) fn stop(&mut self, host: usize) {
         self.sim.crash(host, false);
     }
 
     /// Starts a host within half a second, unless it runs.
-    pub fn start(&mut self, host: usize) {
+    pub(crate) fn start(&mut self, host: usize) {
         let delay = self.sim.rng.below(SECOND / 2);
         self.sim.start_in(host, delay);
     }
 
     /// Replaces all partitions by one between some hosts, which are given as bits, and the others.
-    pub fn cut_off(&mut self, hosts: u32) {
+    pub(crate) fn cut_off(&mut self, hosts: u32) {
         self.heal();
         let pairs = (0..HOSTS).flat_map(|one| (0..HOSTS).map(move |other| (one, other)));
         for (one, other) in pairs.filter(|(one, other)| (hosts >> one ^ hosts >> other) & 1 == 1) {
@@ -42,19 +42,19 @@ impl Operator<'_> {
         }
     }
 
-    pub fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         if self.sim.net.is_cut() {
             self.healed_at = self.sim.now;
             self.sim.net.heal(self.sim.now);
         }
     }
 
-    pub fn run_for(&mut self, time: Nanos) -> Result<(), Violation> {
+    pub(crate) fn run_for(&mut self, time: Nanos) -> Result<(), Violation> {
         self.run_until(time, |_| false).map(drop)
     }
 
     /// Runs until a condition holds, for at most `limit`. Returns whether it holds.
-    pub fn run_until(
+    pub(crate) fn run_until(
         &mut self,
         limit: Nanos,
         mut holds: impl FnMut(&Operator) -> bool,
@@ -70,7 +70,7 @@ impl Operator<'_> {
     }
 
     /// Sends a request of the operator to a member. Returns `None` if it fails or takes long.
-    pub fn call<T: Send + 'static, F>(
+    pub(crate) fn call<T: Send + 'static, F>(
         &mut self,
         host: usize,
         request: impl FnOnce(Handle) -> F,
@@ -101,7 +101,7 @@ impl Operator<'_> {
     }
 
     /// Runs for a part of a step.
-    pub fn advance(&mut self, time: Nanos) -> Result<(), Violation> {
+    pub(crate) fn advance(&mut self, time: Nanos) -> Result<(), Violation> {
         let until = self.sim.now + time;
         while let Some((host, transition)) = self.sim.advance(until)? {
             let has_crashed = matches!(transition, Transition::Crashed);

@@ -21,7 +21,7 @@ const FAILURES: [(&str, &str); 8] = [
 ];
 
 /// Returns the name under which an end is counted, or `None` if no step of an operator may cause it.
-pub fn outcome(error: &Error) -> Option<&'static str> {
+pub(super) fn outcome(error: &Error) -> Option<&'static str> {
     Some(match error {
         Error::Removed => "stops: removed",
         Error::Restart => "starts again for a promotion",

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Users, roles and alarms over time.
 #[derive(Debug)]
-pub struct AuthHistory {
+pub(crate) struct AuthHistory {
     states: Vec<State>,
     alarms: Alarms,
     /// Newest state that any client has seen.
@@ -75,23 +75,23 @@ impl Default for AuthHistory {
 
 impl AuthHistory {
     /// Returns users and roles after the last entry.
-    pub fn current(&self) -> &AuthModel {
+    pub(crate) fn current(&self) -> &AuthModel {
         &self.states[self.states.len() - 1].auth
     }
 
     /// Returns the members with an active NOSPACE alarm.
-    pub fn members_without_space(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn members_without_space(&self) -> impl Iterator<Item = u64> {
         self.alarms.iter().map(|(_, member)| *member)
     }
 
     /// Returns the index of the newest state that any client has seen.
-    pub fn newest_seen(&self) -> usize {
+    pub(crate) fn newest_seen(&self) -> usize {
         self.newest_seen
     }
 
     /// Checks a command of the log and returns whether the KV model must apply it. Changes to users, roles and alarms
     /// are applied here.
-    pub fn apply(
+    pub(crate) fn apply(
         &mut self,
         index: u64,
         command: &Command,
@@ -172,7 +172,7 @@ impl AuthHistory {
     }
 
     /// Checks the response to a request about users, roles or alarms: the log must contain it with the same outcome.
-    pub fn check_change(
+    pub(crate) fn check_change(
         &mut self,
         call: &PendingCall,
         request: &Request,
@@ -263,7 +263,7 @@ impl AuthHistory {
     }
 
     /// Checks that a response without a write was permitted at its revision.
-    pub fn check_permitted(
+    pub(crate) fn check_permitted(
         &self,
         user: &User,
         request: &Request,
@@ -284,7 +284,7 @@ impl AuthHistory {
     }
 
     /// Checks a rejection because of permissions or an alarm. `values` are those that the request would have written.
-    pub fn check_rejected(
+    pub(crate) fn check_rejected(
         &mut self,
         call: &PendingCall,
         request: &Request,

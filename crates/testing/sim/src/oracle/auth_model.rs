@@ -15,7 +15,7 @@ const ROOT: &str = "root";
 
 /// Identity of a caller.
 #[derive(Clone, Copy, Debug)]
-pub struct AuthInfo<'a> {
+pub(crate) struct AuthInfo<'a> {
     /// Name; empty for an anonymous caller.
     pub name: &'a str,
     /// Auth revision of the token; 0 for an anonymous caller.
@@ -24,7 +24,7 @@ pub struct AuthInfo<'a> {
 
 /// Users and roles at one time.
 #[derive(Clone, PartialEq, Debug)]
-pub struct AuthModel {
+pub(crate) struct AuthModel {
     enabled: bool,
     /// Auth revision.
     pub revision: u64,
@@ -33,7 +33,7 @@ pub struct AuthModel {
 }
 
 /// Active alarms, by type and member.
-pub type Alarms = BTreeSet<(i32, u64)>;
+pub(super) type Alarms = BTreeSet<(i32, u64)>;
 
 type Leases = BTreeMap<i64, Lease>;
 type AuthResult = Result<(), Rejection>;
@@ -59,7 +59,7 @@ impl AuthModel {
     }
 
     /// Checks whether a request is permitted.
-    pub fn authorize(&self, caller: AuthInfo<'_>, request: &Request, leases: &Leases) -> AuthResult {
+    pub(crate) fn authorize(&self, caller: AuthInfo<'_>, request: &Request, leases: &Leases) -> AuthResult {
         if !self.enabled {
             return Ok(());
         }
@@ -182,7 +182,7 @@ impl AuthModel {
     }
 
     /// Applies a change to users and roles. A rejected change has no effect.
-    pub fn change(&mut self, request: &Request) -> AuthResult {
+    pub(crate) fn change(&mut self, request: &Request) -> AuthResult {
         match request {
             Request::AuthEnable(_) if !self.enabled => {
                 let roles = self.users.get(ROOT).ok_or(Rejection::RootUserNotExist)?;
@@ -263,13 +263,13 @@ impl AuthModel {
     }
 
     /// Returns the permissions of a role.
-    pub fn role(&self, name: &str) -> &[Permission] {
+    pub(crate) fn role(&self, name: &str) -> &[Permission] {
         self.roles.get(name).map_or(&[], |held| held)
     }
 }
 
 /// Activates or deactivates an alarm.
-pub fn alarm(alarms: &mut Alarms, request: &pb::AlarmRequest) {
+pub(super) fn alarm(alarms: &mut Alarms, request: &pb::AlarmRequest) {
     let alarm = (request.alarm, request.member_id);
     if request.action == AlarmAction::Activate as i32 {
         alarms.insert(alarm);
@@ -279,7 +279,7 @@ pub fn alarm(alarms: &mut Alarms, request: &pb::AlarmRequest) {
 }
 
 /// Returns whether a request is rejected while a NOSPACE alarm is active.
-pub fn needs_space(request: &Request) -> bool {
+pub(super) fn needs_space(request: &Request) -> bool {
     fn writes(txn: &pb::TxnRequest) -> bool {
         let mut ops = txn.success.iter().chain(&txn.failure);
         ops.any(|op| match &op.request {

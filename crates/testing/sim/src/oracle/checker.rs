@@ -22,7 +22,7 @@ use std::ops::Range;
 
 /// Call without a response yet.
 #[derive(Clone, Debug)]
-pub struct PendingCall {
+pub(crate) struct PendingCall {
     /// Request.
     pub call: Call,
     /// User on whose behalf it is made.
@@ -47,7 +47,7 @@ struct Entry {
 
 /// Checker of entries and responses. Each check returns the first violation that it finds.
 #[derive(Debug, Default)]
-pub struct Checker {
+pub(crate) struct Checker {
     /// Reference model of the keys.
     pub kv_model: KvModel,
     /// Checker of leases.
@@ -74,11 +74,11 @@ pub struct Checker {
 
 /// The state after each entry, and the first member that had it.
 #[derive(Default)]
-pub struct Digests(BTreeMap<u64, (Digest, u64)>);
+pub(crate) struct Digests(BTreeMap<u64, (Digest, u64)>);
 
 impl Digests {
     /// Compares the state of a member after an entry with that of the others.
-    pub fn check_digest(&mut self, member: u64, (index, digest): AppliedDigest) -> Check {
+    pub(crate) fn check_digest(&mut self, member: u64, (index, digest): AppliedDigest) -> Check {
         match self.0.get(&index) {
             Some((first, other)) if *first != digest => Err(format!(
                 "m{member:x} and m{other:x} have different states after entry {index}: {digest:x?} and {first:x?}"
@@ -92,14 +92,14 @@ impl Digests {
     }
 
     /// Returns the state digest after an entry.
-    pub fn digest(&self, index: u64) -> Option<Digest> {
+    pub(crate) fn digest(&self, index: u64) -> Option<Digest> {
         self.0.get(&index).map(|(digest, _)| *digest)
     }
 }
 
 impl Checker {
     /// Begins with the state after the entry `base`.
-    pub fn new(base: u64, kv_model: KvModel) -> Checker {
+    pub(crate) fn new(base: u64, kv_model: KvModel) -> Checker {
         Checker {
             base,
             applied: base,
@@ -109,12 +109,12 @@ impl Checker {
     }
 
     /// Returns the highest index applied by any member.
-    pub fn applied(&self) -> u64 {
+    pub(crate) fn applied(&self) -> u64 {
         self.applied
     }
 
     /// Checks an entry that a member is about to apply.
-    pub fn entry(&mut self, member: u64, entry: &wal::Entry, now: Nanos) -> Check {
+    pub(crate) fn entry(&mut self, member: u64, entry: &wal::Entry, now: Nanos) -> Check {
         let mine = Entry {
             term: entry.term,
             kind: entry.kind,
@@ -196,12 +196,12 @@ impl Checker {
     }
 
     /// Records that a client has seen a revision.
-    pub fn observe_revision(&mut self, revision: i64) {
+    pub(crate) fn observe_revision(&mut self, revision: i64) {
         self.newest_seen = self.newest_seen.max(revision);
     }
 
     /// Records the start of a call.
-    pub fn begin(&mut self, call: Call, user: User, now: Nanos) -> PendingCall {
+    pub(crate) fn begin(&mut self, call: Call, user: User, now: Nanos) -> PendingCall {
         if let Call::Revoke(id) = &call {
             self.leases.revoking(id.0);
         }
@@ -216,12 +216,17 @@ impl Checker {
     }
 
     /// Records that a call has timed out.
-    pub fn gave_up(&mut self) {
+    pub(crate) fn gave_up(&mut self) {
         self.unknown += 1;
     }
 
     /// Checks a response.
-    pub fn end(&mut self, pending: &PendingCall, response: &node::Result<CallResponse>, now: Nanos) -> Check {
+    pub(crate) fn end(
+        &mut self,
+        pending: &PendingCall,
+        response: &node::Result<CallResponse>,
+        now: Nanos,
+    ) -> Check {
         let outcome = match response {
             Ok(done) => {
                 self.answered += 1;

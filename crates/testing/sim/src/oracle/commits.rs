@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const BOOTSTRAP_TERM: u64 = 1;
 
 #[derive(Debug, Default)]
-pub struct CommitChecker {
+pub(crate) struct CommitChecker {
     /// Last entry that a member has applied.
     applied: u64,
     /// For the index and term of each later entry, the members that have synced it.
@@ -20,7 +20,12 @@ pub struct CommitChecker {
 
 impl CommitChecker {
     /// Records the state of a member after a turn.
-    pub fn observe(&mut self, member: u64, engine: &raft_engine::SingleThreadedEngine, is_forced: bool) {
+    pub(crate) fn observe(
+        &mut self,
+        member: u64,
+        engine: &raft_engine::SingleThreadedEngine,
+        is_forced: bool,
+    ) {
         for entry in engine.durable_after(self.applied) {
             let members = self.durable.entry((entry.index, entry.term)).or_default();
             members.insert(member);
@@ -41,7 +46,7 @@ impl CommitChecker {
     }
 
     /// Checks an entry that a member is about to apply.
-    pub fn applying(&mut self, member: u64, entry: &wal::Entry) -> Check {
+    pub(crate) fn applying(&mut self, member: u64, entry: &wal::Entry) -> Check {
         let (index, term) = (entry.index, entry.term);
         if index <= self.applied {
             return Ok(());

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Fields of a raft message that depend on the sender's persistent state.
 #[derive(Clone, PartialEq, Message)]
-pub struct Promise {
+pub(crate) struct Promise {
     /// Message type.
     #[prost(int32, tag = "1")]
     pub kind: i32,
@@ -27,14 +27,14 @@ pub struct Promise {
 
 impl Promise {
     /// MsgAppendResponse.
-    pub const APPEND_RESPONSE: i32 = 4;
+    pub(crate) const APPEND_RESPONSE: i32 = 4;
     /// MsgRequestVote. The sender votes for itself.
-    pub const VOTE_REQUEST: i32 = 5;
+    pub(crate) const VOTE_REQUEST: i32 = 5;
     /// MsgRequestVoteResponse.
-    pub const VOTE_RESPONSE: i32 = 6;
+    pub(crate) const VOTE_RESPONSE: i32 = 6;
 
     /// Decodes a message. Returns `None` for other types and for rejections.
-    pub fn of(message: &Bytes) -> Option<Promise> {
+    pub(crate) fn of(message: &Bytes) -> Option<Promise> {
         // An encoded raft message begins with its type, field 1.
         let &[0x08, kind, ..] = &message[..] else {
             return None;
@@ -52,7 +52,7 @@ impl Promise {
 
 /// Checks terms and votes of all members.
 #[derive(Debug, Default)]
-pub struct DurabilityChecker {
+pub(crate) struct DurabilityChecker {
     members: BTreeMap<u64, MemberState>,
 }
 
@@ -68,7 +68,7 @@ struct MemberState {
 
 impl DurabilityChecker {
     /// Checks messages from one member to another. Returns whether a vote is among them.
-    pub fn sent(&mut self, from: u64, to: u64, messages: &[Bytes]) -> Result<bool, super::Violation> {
+    pub(crate) fn sent(&mut self, from: u64, to: u64, messages: &[Bytes]) -> Result<bool, super::Violation> {
         let mut votes = false;
         for promise in messages.iter().filter_map(Promise::of) {
             votes |= promise.kind == Promise::VOTE_RESPONSE;
@@ -78,12 +78,12 @@ impl DurabilityChecker {
     }
 
     /// Records that a member has lost its log.
-    pub fn forget(&mut self, member: u64) {
+    pub(crate) fn forget(&mut self, member: u64) {
         self.members.remove(&member);
     }
 
     /// Records that the process of a member has ended.
-    pub fn ended(&mut self, member: u64) {
+    pub(crate) fn ended(&mut self, member: u64) {
         let state = self.members.entry(member).or_default();
         state.min_term = state.term;
     }

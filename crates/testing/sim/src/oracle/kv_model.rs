@@ -22,7 +22,7 @@ struct Version {
 
 /// Change as delivered to watchers.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Event {
+pub(crate) struct Event {
     /// Key.
     pub key: Bytes,
     /// Whether the key was deleted.
@@ -35,7 +35,7 @@ pub struct Event {
 
 /// Write that created a revision.
 #[derive(Debug)]
-pub struct AppliedWrite {
+pub(crate) struct AppliedWrite {
     /// The request.
     pub request: Request,
     /// Expected response without headers. `None` for lease revocations, which may come from expiry.
@@ -46,7 +46,7 @@ pub struct AppliedWrite {
 
 /// Expected response without headers.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Expected {
+pub(crate) enum Expected {
     /// Response to a put.
     Put(pb::PutResponse),
     /// Response to a delete.
@@ -57,13 +57,13 @@ pub enum Expected {
 
 /// Keys attached to a lease.
 #[derive(Clone, Debug, Default)]
-pub struct Lease {
+pub(crate) struct Lease {
     pub(super) keys: BTreeSet<Bytes>,
 }
 
 /// Reference model of the KV store.
 #[derive(Debug)]
-pub struct KvModel {
+pub(crate) struct KvModel {
     keys: BTreeMap<Bytes, Vec<Version>>,
     /// Current revision.
     pub revision: i64,
@@ -92,7 +92,7 @@ impl Default for KvModel {
 
 impl KvModel {
     /// Adds a version that was written before the model began. Versions must come in their order, after the leases.
-    pub fn load(&mut self, modified: i64, kv: model::pb::mvccpb::KeyValue, deleted: bool) {
+    pub(crate) fn load(&mut self, modified: i64, kv: model::pb::mvccpb::KeyValue, deleted: bool) {
         let (create, version, value, lease) = (kv.create_revision, kv.version, kv.value, kv.lease);
         let mut changes = Vec::new();
         self.revision = modified - 1;
@@ -133,17 +133,17 @@ impl KvModel {
     }
 
     /// Returns whether a recovery has continued at this revision, or has skipped it. No write has created it then.
-    pub fn is_from_recovery(&self, revision: i64) -> bool {
+    pub(crate) fn is_from_recovery(&self, revision: i64) -> bool {
         (2..=self.revision).contains(&revision) && !self.events.contains_key(&revision)
     }
 
     /// Returns whether a recovery has skipped this revision.
-    pub fn is_skipped(&self, revision: i64) -> bool {
+    pub(crate) fn is_skipped(&self, revision: i64) -> bool {
         self.is_from_recovery(revision) && self.is_from_recovery(revision + 1)
     }
 
     /// Applies a command of the log. A rejected command has no effect.
-    pub fn apply(&mut self, request: &Request) -> Result<Option<Expected>, Rejection> {
+    pub(crate) fn apply(&mut self, request: &Request) -> Result<Option<Expected>, Rejection> {
         let before = self.revision;
         let mut changes = Vec::new();
         let response = match request {
@@ -198,7 +198,7 @@ impl KvModel {
     }
 
     /// Returns the expected response of a read-only transaction at a revision, or `None` if it would write.
-    pub fn read_txn(&self, txn: &pb::TxnRequest, revision: i64) -> Option<pb::TxnResponse> {
+    pub(crate) fn read_txn(&self, txn: &pb::TxnRequest, revision: i64) -> Option<pb::TxnResponse> {
         let mut taken = Vec::new();
         self.choose_branches(txn, revision, &mut taken);
         self.read_branch(txn, revision, &mut taken.iter())
@@ -234,7 +234,7 @@ impl KvModel {
     }
 
     /// Returns the expected response of a range at a revision.
-    pub fn range(&self, request: &pb::RangeRequest, revision: i64) -> pb::RangeResponse {
+    pub(crate) fn range(&self, request: &pb::RangeRequest, revision: i64) -> pb::RangeResponse {
         let revision = match request.revision {
             0 => revision,
             asked => asked,
@@ -277,7 +277,7 @@ impl KvModel {
     }
 
     /// Returns the changes to a range of keys between two revisions, both inclusive.
-    pub fn changes(&self, range: &KeyRange, from: i64, to: i64) -> Vec<(i64, &Event)> {
+    pub(crate) fn changes(&self, range: &KeyRange, from: i64, to: i64) -> Vec<(i64, &Event)> {
         if from > to {
             return Vec::new();
         }

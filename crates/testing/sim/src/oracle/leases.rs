@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks leases against the requests and responses of clients and the entries of the log.
 #[derive(Debug, Default)]
-pub struct LeaseChecker {
+pub(crate) struct LeaseChecker {
     leases: BTreeMap<i64, LeaseRecord>,
     /// Rate of the fastest member clock, in ppm of true time.
     fastest_ppm: u64,
@@ -34,17 +34,17 @@ struct LeaseRecord {
 
 impl LeaseChecker {
     /// Records the rate of a member's clock.
-    pub fn clock(&mut self, ppm: u64) {
+    pub(crate) fn clock(&mut self, ppm: u64) {
         self.fastest_ppm = self.fastest_ppm.max(ppm);
     }
 
     /// Records that a client is about to revoke a lease.
-    pub fn revoking(&mut self, id: i64) {
+    pub(crate) fn revoking(&mut self, id: i64) {
         self.leases.entry(id).or_default().revoking = true;
     }
 
     /// Records a granted lease. The client sent its request at `sent_at`.
-    pub fn granted(&mut self, id: i64, ttl: i64, sent_at: Nanos) -> Check {
+    pub(crate) fn granted(&mut self, id: i64, ttl: i64, sent_at: Nanos) -> Check {
         let lease = self.leases.entry(id).or_default();
         lease.ttl = ttl;
         lease.confirmed = true;
@@ -53,7 +53,7 @@ impl LeaseChecker {
     }
 
     /// Records a renewal. The client sent its request at `sent_at`.
-    pub fn renewed(&mut self, id: i64, sent_at: Nanos) -> Check {
+    pub(crate) fn renewed(&mut self, id: i64, sent_at: Nanos) -> Check {
         self.renewed += 1;
         let lease = self.leases.entry(id).or_default();
         if let Some(end) = lease.end_known
@@ -70,7 +70,7 @@ impl LeaseChecker {
     }
 
     /// Checks a keep-alive response that says that the lease does not exist.
-    pub fn not_found(&mut self, id: i64) -> Check {
+    pub(crate) fn not_found(&mut self, id: i64) -> Check {
         let lease = self.leases.entry(id).or_default();
         if lease.confirmed && lease.ended.is_none() {
             return Err(format!("keep-alive did not find lease {id:x}, which exists"));
@@ -89,7 +89,7 @@ impl LeaseChecker {
     }
 
     /// Records that the log ended a lease at `now`.
-    pub fn ended(&mut self, id: i64, now: Nanos) -> Check {
+    pub(crate) fn ended(&mut self, id: i64, now: Nanos) -> Check {
         let lease = self.leases.entry(id).or_default();
         lease.ended.get_or_insert(now);
         if !lease.revoking {
@@ -100,12 +100,12 @@ impl LeaseChecker {
     }
 
     /// Records that a client knows that a lease has ended.
-    pub fn end_known(&mut self, id: i64, now: Nanos) {
+    pub(crate) fn end_known(&mut self, id: i64, now: Nanos) {
         self.leases.entry(id).or_default().end_known.get_or_insert(now);
     }
 
     /// Returns the leases that should have expired by now but exist: the leader has lost their deadlines.
-    pub fn overdue(&self, now: Nanos, grace: Nanos, existing: &BTreeSet<i64>) -> Vec<i64> {
+    pub(crate) fn overdue(&self, now: Nanos, grace: Nanos, existing: &BTreeSet<i64>) -> Vec<i64> {
         let late = |lease: &LeaseRecord| {
             lease.ended.is_none() && lease.renewed + lease.ttl as u64 * SECOND + grace < now
         };

@@ -10,9 +10,10 @@ mod leases;
 mod violation;
 mod watches;
 
-pub use checker::{Checker, Digests, PendingCall};
-pub use commits::CommitChecker;
-pub use durability::{DurabilityChecker, Promise};
-pub use kv_model::KvModel;
-pub use violation::{Check, Violation, text};
-pub use watches::WatchChecker;
+pub(crate) use checker::{Checker, Digests, PendingCall};
+pub(crate) use commits::CommitChecker;
+pub(crate) use durability::{DurabilityChecker, Promise};
+pub(crate) use kv_model::KvModel;
+pub use violation::Violation;
+pub(crate) use violation::{Check, text};
+pub(crate) use watches::WatchChecker;

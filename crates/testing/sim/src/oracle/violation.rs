@@ -4,8 +4,8 @@
 pub type Violation = String;
 
 /// Result of a check.
-pub type Check = Result<(), Violation>;
+pub(crate) type Check = Result<(), Violation>;
 
-pub fn text(error: impl ToString) -> Violation {
+pub(crate) fn text(error: impl ToString) -> Violation {
     error.to_string()
 }

@@ -13,7 +13,7 @@ use prost::Message;
 
 /// Checker of one watcher.
 #[derive(Clone, Debug)]
-pub struct WatchChecker {
+pub(crate) struct WatchChecker {
     /// Create request.
     pub request: pb::WatchCreateRequest,
     range: KeyRange,
@@ -33,7 +33,7 @@ pub struct WatchChecker {
 
 impl WatchChecker {
     /// Returns the checker of a requested watch.
-    pub fn new(request: pb::WatchCreateRequest) -> WatchChecker {
+    pub(crate) fn new(request: pb::WatchCreateRequest) -> WatchChecker {
         WatchChecker {
             range: KeyRange::new(request.key.clone(), request.range_end.clone()),
             next: request.start_revision,
@@ -48,7 +48,7 @@ impl WatchChecker {
     }
 
     /// Checks a response.
-    pub fn receive(&mut self, response: &pb::WatchResponse, kv_model: &KvModel) -> Check {
+    pub(crate) fn receive(&mut self, response: &pb::WatchResponse, kv_model: &KvModel) -> Check {
         let revision = response.header.as_ref().map_or(0, |header| header.revision);
         if response.created {
             if response.canceled {
@@ -181,7 +181,11 @@ impl WatchChecker {
     }
 
     /// Returns the events up to a revision that the watcher has yet to receive.
-    pub fn expected<'a>(&self, to: i64, kv_model: &'a KvModel) -> Vec<(i64, &'a super::kv_model::Event)> {
+    pub(crate) fn expected<'a>(
+        &self,
+        to: i64,
+        kv_model: &'a KvModel,
+    ) -> Vec<(i64, &'a super::kv_model::Event)> {
         use pb::watch_create_request::FilterType;
         let filtered = |kind: FilterType| self.request.filters.contains(&(kind as i32));
         let mut events = kv_model.changes(&self.range, self.next, to);

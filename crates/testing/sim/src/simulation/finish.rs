@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering;
 
 impl Simulation {
     /// Ends all faults for good.
-    pub fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         self.record("all faults have ended");
         self.healed = true;
         self.shared().healed = true;
@@ -21,7 +21,7 @@ impl Simulation {
     }
 
     /// Ends the present faults, and starts the hosts that they have stopped.
-    pub fn end_faults(&mut self) {
+    pub(crate) fn end_faults(&mut self) {
         self.net.heal(self.now);
         self.expedite();
         for number in 0..self.hosts.len() {
@@ -51,7 +51,7 @@ impl Simulation {
     }
 
     /// Checks that the cluster serves again after its faults, and has the state of the model.
-    pub fn finish(&mut self) -> Result<(), Violation> {
+    pub(crate) fn finish(&mut self) -> Result<(), Violation> {
         self.heal();
         let clients = self.histories.all[self.histories.last].clients.as_ref();
         let mut liveness = clients
@@ -81,7 +81,7 @@ impl Simulation {
     }
 
     /// Describes every host, for messages.
-    pub fn states(&self) -> String {
+    pub(crate) fn states(&self) -> String {
         let state = |(number, host): (usize, &Host)| {
             let state = match host.node() {
                 Some(node) => {
@@ -203,7 +203,7 @@ impl Simulation {
     }
 
     /// Returns the statistics of the run.
-    pub fn totals(&self) -> Totals {
+    pub(crate) fn totals(&self) -> Totals {
         let mut totals = self.totals.clone();
         totals.count("seeds", 1);
         totals.count("simulated seconds", (self.now - super::BEGIN) / SECOND);

@@ -22,7 +22,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 #[derive(Default)]
-pub struct Histories {
+pub(crate) struct Histories {
     pub all: Vec<History>,
     /// The one that must serve at the end.
     pub last: usize,
@@ -31,7 +31,7 @@ pub struct Histories {
 }
 
 #[derive(Default)]
-pub struct History {
+pub(crate) struct History {
     pub shared: Arc<Mutex<SharedState>>,
     /// They exist while it is established.
     pub clients: Option<Clients>,
@@ -60,7 +60,7 @@ impl Simulation {
         self.histories.all[self.histories.last].shared.lock()
     }
 
-    pub fn history_of(&mut self, host: usize) -> usize {
+    pub(crate) fn history_of(&mut self, host: usize) -> usize {
         *self.hosts[host].volume.history.get_or_insert_with(|| {
             let number = self.histories.all.len();
             let shared = Arc::new(Mutex::new(SharedState::new(
@@ -77,7 +77,7 @@ impl Simulation {
     }
 
     /// Returns the hosts that have a volume of a history mounted.
-    pub fn hosts_of(&self, history: usize) -> impl Iterator<Item = usize> + Clone {
+    pub(crate) fn hosts_of(&self, history: usize) -> impl Iterator<Item = usize> + Clone {
         (0..self.hosts.len()).filter(move |host| self.hosts[*host].volume.history == Some(history))
     }
 
@@ -89,7 +89,7 @@ impl Simulation {
         volumes.filter(move |volume| volume.history == Some(history))
     }
 
-    pub fn is_established(&self, history: usize) -> bool {
+    pub(crate) fn is_established(&self, history: usize) -> bool {
         self.histories.all[history].clients.is_some()
     }
 

@@ -23,7 +23,7 @@ impl Simulation {
     }
 
     /// Founds a cluster on all hosts. Faults and clients begin afterwards.
-    pub fn found(&mut self) -> Check {
+    pub(crate) fn found(&mut self) -> Check {
         let (hosts, limit) = (0..self.hosts.len(), self.now + 30 * SECOND);
         let backup = self.config.backup.then(|| Backup::new(self.clock.clone(), 0));
         for host in hosts.clone() {
@@ -80,13 +80,13 @@ impl Simulation {
     }
 
     /// Starts a host after a delay, unless it runs by then.
-    pub fn start_in(&mut self, host: usize, delay: Nanos) {
+    pub(crate) fn start_in(&mut self, host: usize, delay: Nanos) {
         self.hosts[host].start_at = Some(self.now + delay);
         self.wake(host, self.now + delay);
     }
 
     /// Ends a process, and does not start it again. With `power`, unsynced data in the page cache is lost as well.
-    pub fn crash(&mut self, host: usize, power: bool) {
+    pub(crate) fn crash(&mut self, host: usize, power: bool) {
         if let Some(process) = self.hosts[host].process() {
             // The clients notice after some time that their streams are closed.
             for watch in process.watches() {
@@ -113,7 +113,7 @@ impl Simulation {
         self.check_digests(host);
     }
 
-    pub fn carry_out(&mut self, host: usize, transition: Transition) -> Check {
+    pub(crate) fn carry_out(&mut self, host: usize, transition: Transition) -> Check {
         match transition {
             Transition::Started(started) => self.start_node(host, *started),
             Transition::Failed(error) => self.on_failure(host, &error),
@@ -126,7 +126,7 @@ impl Simulation {
     }
 
     /// Lets the planned crash of a host take effect on its files.
-    pub fn after_crash(&mut self, host: usize) -> Check {
+    pub(crate) fn after_crash(&mut self, host: usize) -> Check {
         self.record(&format!("h{host} stops: {CRASH}"));
         self.count("crashes within a step");
         self.hosts[host].crashes.finish(&mut self.rng).map_err(text)?;

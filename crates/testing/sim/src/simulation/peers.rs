@@ -9,11 +9,11 @@ use model::{MemberId, Rejection};
 use startup::{Addition, Answer, Caller, Fetched, Profile};
 
 impl Simulation {
-    pub fn reaches(&self, from: usize, to: usize) -> bool {
+    pub(crate) fn reaches(&self, from: usize, to: usize) -> bool {
         self.net.connected_since(from, to).is_some()
     }
 
-    pub fn host_at(&self, urls: &[String]) -> Option<usize> {
+    pub(crate) fn host_at(&self, urls: &[String]) -> Option<usize> {
         self.hosts.iter().position(|host| urls.contains(&host.url))
     }
 
@@ -225,7 +225,7 @@ impl Simulation {
     }
 
     /// Lets each learner with automatic replacement ask its leader for a vote.
-    pub fn request_promotions(&self) {
+    pub(crate) fn request_promotions(&self) {
         for (from, host) in self
             .hosts
             .iter()

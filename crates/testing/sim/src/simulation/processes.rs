@@ -7,7 +7,7 @@ use crate::world::time::{MICRO, MILLI, Nanos};
 
 impl Simulation {
     /// Schedules a turn of a host, unless an earlier one is scheduled.
-    pub fn wake(&mut self, host: usize, at: Nanos) {
+    pub(crate) fn wake(&mut self, host: usize, at: Nanos) {
         if self.hosts[host].next_turn.is_none_or(|queued| at < queued) {
             self.hosts[host].next_turn = Some(at);
             self.schedule(at, Event::Turn(host));

@@ -21,20 +21,20 @@ struct Entry {
 
 impl Queue {
     /// Schedules an event.
-    pub fn push(&mut self, at: Nanos, event: Event) {
+    pub(super) fn push(&mut self, at: Nanos, event: Event) {
         self.count += 1;
         let number = self.count;
         self.heap.push(Entry { at, number, event });
     }
 
     /// Removes and returns the next event, unless it is later than `until`.
-    pub fn pop_until(&mut self, until: Nanos) -> Option<(Nanos, Event)> {
+    pub(super) fn pop_until(&mut self, until: Nanos) -> Option<(Nanos, Event)> {
         let next = self.heap.peek().filter(|next| next.at <= until)?.at;
         Some((next, self.heap.pop()?.event))
     }
 
     /// Moves the selected events to `soon`, if they are later.
-    pub fn expedite(&mut self, soon: Nanos, which: impl Fn(&Event) -> bool) {
+    pub(super) fn expedite(&mut self, soon: Nanos, which: impl Fn(&Event) -> bool) {
         let mut entries = std::mem::take(&mut self.heap).into_vec();
         for entry in entries.iter_mut().filter(|entry| which(&entry.event)) {
             entry.at = entry.at.min(soon);

@@ -7,7 +7,7 @@ mod copies;
 mod lost_writes;
 mod rules;
 
-pub use rules::Delivery;
+pub(crate) use rules::Delivery;
 
 use super::{Simulation, Transition};
 use crate::host::crashes::Crash;
@@ -44,7 +44,7 @@ enum Rot {
 }
 
 /// Causes damage, and runs until all of it is repaired.
-pub fn play(sim: &mut Simulation, damage: Damage) -> Check {
+pub(crate) fn play(sim: &mut Simulation, damage: Damage) -> Check {
     let mut run = Run {
         sim,
         held: None,

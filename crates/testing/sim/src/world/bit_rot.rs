@@ -14,18 +14,18 @@ use storage::{
 };
 
 /// In the directory of a machine: its stores can rot.
-pub const ENABLED: &str = "bit-rot";
+pub(crate) const ENABLED: &str = "bit-rot";
 /// In the directory of a machine: the next snapshot arrives damaged, as from a version that does not verify it.
-pub const IN_TRANSIT: &str = "bit-rot-in-transit";
+pub(crate) const IN_TRANSIT: &str = "bit-rot-in-transit";
 /// In the directory of a machine: a member has sent it damage.
-pub const ARRIVED: &str = "bit-rot-arrived";
+pub(crate) const ARRIVED: &str = "bit-rot-arrived";
 /// In a store: it is damaged. Has the ID of the machine on which that happened.
-pub const ROTTEN: &str = "rotten";
+pub(crate) const ROTTEN: &str = "rotten";
 /// In a store: the engine has met the damage, so writes fail.
-pub const MET: &str = "rotten-met";
+pub(crate) const MET: &str = "rotten-met";
 
 /// Opens the store in `dir`, which is in the directory `member` of a machine.
-pub fn open(stores: &Stores, dir: &Path) -> Result<Arc<dyn Backend>> {
+pub(crate) fn open(stores: &Stores, dir: &Path) -> Result<Arc<dyn Backend>> {
     let inner = stores.open(dir)?;
     if !dir
         .ancestors()
@@ -39,7 +39,7 @@ pub fn open(stores: &Stores, dir: &Path) -> Result<Arc<dyn Backend>> {
 }
 
 /// Returns whether a member accepts the snapshot that it has received into `files`. `machine` is its directory.
-pub fn accepts(node: &node::Handle, machine: &Path, files: &Path) -> bool {
+pub(crate) fn accepts(node: &node::Handle, machine: &Path, files: &Path) -> bool {
     if !machine.join(ENABLED).exists() {
         return true;
     }

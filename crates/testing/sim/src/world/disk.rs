@@ -18,7 +18,7 @@ const ENOSPC: i32 = 28;
 
 /// Directory on the simulated disk. Clones are the same directory.
 #[derive(Clone, Default)]
-pub struct Disk {
+pub(crate) struct Disk {
     files: MemoryDir,
     state: Arc<State>,
 }
@@ -31,11 +31,11 @@ struct State {
 }
 
 /// Callback after an operation.
-pub type Observer = Arc<dyn Fn() + Send + Sync>;
+pub(crate) type Observer = Arc<dyn Fn() + Send + Sync>;
 
 /// Faults of a disk.
 #[derive(Clone, Debug, Default)]
-pub struct Faults {
+pub(crate) struct Faults {
     /// Writes fail with ENOSPC.
     pub full: bool,
     /// The disk reports little free space.
@@ -74,17 +74,17 @@ impl CrashPolicy for RandomCrash<'_> {
 
 impl Disk {
     /// Returns an empty directory on a disk without faults.
-    pub fn new() -> Disk {
+    pub(crate) fn new() -> Disk {
         Disk::default()
     }
 
     /// Changes the faults.
-    pub fn set_faults(&self, change: impl FnOnce(&mut Faults)) {
+    pub(crate) fn set_faults(&self, change: impl FnOnce(&mut Faults)) {
         change(&mut self.state.faults.lock());
     }
 
     /// Returns whether the power has failed (see [`Faults::power_fails_after`]).
-    pub fn has_lost_power(&self) -> bool {
+    pub(crate) fn has_lost_power(&self) -> bool {
         self.state.faults.lock().power_fails_after == Some(0)
     }
 
@@ -105,18 +105,18 @@ impl Disk {
     }
 
     /// Registers a callback for every operation that changes something.
-    pub fn observe(&self, observer: Observer) {
+    pub(crate) fn observe(&self, observer: Observer) {
         *self.state.observer.lock() = Some(observer);
     }
 
     /// Returns the disk after the process was killed: the page cache survives.
-    pub fn after_kill(&self) -> Disk {
+    pub(crate) fn after_kill(&self) -> Disk {
         *self.state.faults.lock() = Faults::default();
         self.clone()
     }
 
     /// Returns the disk after a power failure.
-    pub fn after_power_failure(&self, rng: &mut Rng) -> Disk {
+    pub(crate) fn after_power_failure(&self, rng: &mut Rng) -> Disk {
         let names = *rng.pick(&[0, 50, 50, 100]);
         Disk::with_files(self.files.crash_with(&mut RandomCrash {
             rng,
@@ -126,7 +126,7 @@ impl Disk {
     }
 
     /// Returns a disk with these files and without faults.
-    pub fn with_files(files: MemoryDir) -> Disk {
+    pub(crate) fn with_files(files: MemoryDir) -> Disk {
         Disk {
             files,
             state: Arc::default(),
@@ -134,12 +134,12 @@ impl Disk {
     }
 
     /// Returns the files, without the faults.
-    pub fn files(&self) -> MemoryDir {
+    pub(crate) fn files(&self) -> MemoryDir {
         self.files.clone()
     }
 
     /// Chooses a bit in a random file.
-    pub fn choose_bit(&self, rng: &mut Rng) -> Option<Flip> {
+    pub(crate) fn choose_bit(&self, rng: &mut Rng) -> Option<Flip> {
         let mut files = self.files.list().ok()?;
         files.retain(|name| name != "synced.tmp");
         if files.is_empty() {
@@ -162,14 +162,14 @@ impl Disk {
 
 /// A bit of a file.
 #[derive(Clone, Debug)]
-pub struct Flip {
+pub(crate) struct Flip {
     pub name: String,
     pub offset: usize,
     pub bit: usize,
 }
 
 impl Flip {
-    pub fn apply(&self, files: &MemoryDir) {
+    pub(crate) fn apply(&self, files: &MemoryDir) {
         if let Some(mut bytes) = files.read(&self.name) {
             bytes[self.offset] ^= 1 << self.bit;
             files.write(&self.name, bytes);

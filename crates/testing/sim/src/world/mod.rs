@@ -1,10 +1,10 @@
 //! Machines with their clocks, disks and stores, and the network.
 
-pub mod bit_rot;
-pub mod disk;
-pub mod net;
-pub mod process;
-pub mod rng;
-pub mod store;
-pub mod time;
-pub mod transport;
+pub(crate) mod bit_rot;
+pub(crate) mod disk;
+pub(crate) mod net;
+pub(crate) mod process;
+pub(crate) mod rng;
+pub(crate) mod store;
+pub(crate) mod time;
+pub(crate) mod transport;

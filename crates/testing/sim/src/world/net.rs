@@ -10,7 +10,7 @@ use support::seeded_bugs::SeededBug;
 
 /// State of the network.
 #[derive(Default)]
-pub struct Net {
+pub(crate) struct Net {
     /// Pairs (from, to) of members between which messages are lost.
     cut: BTreeSet<(usize, usize)>,
     /// Pairs (from, to) between which no connection can be opened. One in the other direction carries Raft messages both ways.
@@ -34,7 +34,7 @@ pub struct Net {
 }
 
 /// Fate of a message.
-pub enum DeliveryOutcome {
+pub(crate) enum DeliveryOutcome {
     /// Delivered at the first time, and again at the second, if any.
     Arrives(Nanos, Option<Nanos>),
     /// Lost. The sender may learn of it.
@@ -43,7 +43,7 @@ pub enum DeliveryOutcome {
 
 impl Net {
     /// Drops all messages from one member to another.
-    pub fn cut(&mut self, from: usize, to: usize) {
+    pub(crate) fn cut(&mut self, from: usize, to: usize) {
         self.changed();
         self.cut.insert((from, to));
     }
@@ -62,17 +62,17 @@ impl Net {
     }
 
     /// Drops the raft messages from and to a member until a time.
-    pub fn reset(&mut self, member: usize, until: Nanos) {
+    pub(crate) fn reset(&mut self, member: usize, until: Nanos) {
         self.resets.insert(member, until);
     }
 
     /// Cuts a member off from all clients.
-    pub fn cut_off_clients(&mut self, member: usize) {
+    pub(crate) fn cut_off_clients(&mut self, member: usize) {
         self.unreachable.insert(member);
     }
 
     /// Ends all partitions.
-    pub fn heal(&mut self, now: Nanos) {
+    pub(crate) fn heal(&mut self, now: Nanos) {
         self.changed();
         for (from, to) in &std::mem::take(&mut self.cut) | &std::mem::take(&mut self.blocked) {
             self.since.insert((from.min(to), from.max(to)), now);
@@ -81,7 +81,7 @@ impl Net {
     }
 
     /// Ends loss and delays, and delivers messages queued behind a delayed one by `soon`.
-    pub fn reset_latency(&mut self, soon: Nanos) {
+    pub(crate) fn reset_latency(&mut self, soon: Nanos) {
         self.noisy = false;
         for last in self.last.values_mut() {
             *last = soon.min(*last);
@@ -89,22 +89,22 @@ impl Net {
     }
 
     /// Returns whether any partition is active.
-    pub fn is_cut(&self) -> bool {
+    pub(crate) fn is_cut(&self) -> bool {
         !self.cut.is_empty() || !self.blocked.is_empty() || !self.unreachable.is_empty()
     }
 
     /// Marks the connections as changed.
-    pub fn changed(&mut self) {
+    pub(crate) fn changed(&mut self) {
         self.version += 1;
     }
 
     /// Returns the version of the connections. It changes whenever they do.
-    pub fn version(&self) -> u64 {
+    pub(crate) fn version(&self) -> u64 {
         self.version
     }
 
     /// Returns the time since which two members are connected in both directions, or `None` if they are not.
-    pub fn connected_since(&self, one: usize, two: usize) -> Option<Nanos> {
+    pub(crate) fn connected_since(&self, one: usize, two: usize) -> Option<Nanos> {
         if self.cut.contains(&(one, two)) || self.cut.contains(&(two, one)) {
             return None;
         }
@@ -117,7 +117,7 @@ impl Net {
     }
 
     /// Resets the connections of a member whose process has started.
-    pub fn reconnect(&mut self, member: usize, others: impl Iterator<Item = usize>, now: Nanos) {
+    pub(crate) fn reconnect(&mut self, member: usize, others: impl Iterator<Item = usize>, now: Nanos) {
         self.changed();
         for other in others {
             self.since.insert((member.min(other), member.max(other)), now);
@@ -146,7 +146,7 @@ impl Net {
     }
 
     /// Decides whether and when a message is delivered.
-    pub fn send(
+    pub(crate) fn send(
         &mut self,
         envelope: &Envelope,
         now: Nanos,

@@ -31,7 +31,7 @@ const VERIFICATION_INTERVAL: Duration = Duration::from_millis(1500);
 
 /// The parts of a host that a node starts with.
 #[derive(Clone)]
-pub struct NodeSetup {
+pub(crate) struct NodeSetup {
     pub host: usize,
     pub incarnation: u64,
     pub bootstrap: Bootstrap,
@@ -44,7 +44,7 @@ pub struct NodeSetup {
 }
 
 /// Running member.
-pub struct Process {
+pub(crate) struct Process {
     runtime: Runtime,
     /// Current time of the runtime.
     runtime_at: Nanos,
@@ -65,7 +65,7 @@ struct ActiveWatch {
 
 /// Result of a process's turn.
 #[derive(Clone, Copy, Default, Debug)]
-pub struct TurnResult {
+pub(crate) struct TurnResult {
     /// A write to the log has begun.
     pub write: bool,
     /// Entries are being applied.
@@ -149,7 +149,7 @@ impl NodeSetup {
     }
 
     /// Starts the process with options and resources that `adapt` has changed.
-    pub fn start(
+    pub(crate) fn start(
         &self,
         now: Nanos,
         config: &SimConfig,
@@ -201,7 +201,7 @@ impl NodeSetup {
 impl Process {
     /// Runs everything that is due until the process is idle. With `freeze`, stops as soon as a background task has
     /// queued something for the raft engine.
-    pub fn run_ready(&mut self, now: Nanos, clock: &SkewedClock, freeze: bool) -> TurnResult {
+    pub(crate) fn run_ready(&mut self, now: Nanos, clock: &SkewedClock, freeze: bool) -> TurnResult {
         let local = clock.set(now);
         self.transport.now.store(now, Ordering::Relaxed);
         let ahead = Duration::from_nanos(local.saturating_sub(self.runtime_at));
@@ -242,7 +242,7 @@ impl Process {
     }
 
     /// Returns the result with which the process has stopped, or `None` while it is running.
-    pub fn outcome(&self) -> Option<Result<(), startup::Fault>> {
+    pub(crate) fn outcome(&self) -> Option<Result<(), startup::Fault>> {
         let stopped = pin!(self.node.stopped());
         match stopped.poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(reason) => Some(reason),
@@ -251,43 +251,50 @@ impl Process {
     }
 
     /// Starts a task, and runs it until it waits.
-    pub fn run_now(&self, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn run_now(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.runtime.spawn(task);
         self.runtime.block_on(tokio::task::yield_now());
     }
 
     /// Completes the log write in progress.
-    pub fn finish_write(&mut self, now: Nanos, clock: &SkewedClock) {
+    pub(crate) fn finish_write(&mut self, now: Nanos, clock: &SkewedClock) {
         clock.set(now);
         let _guard = self.runtime.enter();
         self.parts.engine.finish_write();
     }
 
     /// Completes the apply in progress.
-    pub fn finish_apply(&mut self, now: Nanos, clock: &SkewedClock) {
+    pub(crate) fn finish_apply(&mut self, now: Nanos, clock: &SkewedClock) {
         clock.set(now);
         let _guard = self.runtime.enter();
         self.parts.engine.finish_apply();
     }
 
     /// Sets the connections to the other members, as of a version of the network.
-    pub fn set_connected(&mut self, version: u64, links: BTreeMap<u64, Link>) {
+    pub(crate) fn set_connected(&mut self, version: u64, links: BTreeMap<u64, Link>) {
         self.network_version = Some(version);
         *self.transport.connected.lock() = links;
     }
 
     /// Returns the version of the network to which its connections belong.
-    pub fn network_version(&self) -> Option<u64> {
+    pub(crate) fn network_version(&self) -> Option<u64> {
         self.network_version
     }
 
     /// Reports to raft that a message could not be delivered.
-    pub fn unreachable(&self, to: u64) {
+    pub(crate) fn unreachable(&self, to: u64) {
         self.node.raft().report_unreachable(to);
     }
 
     /// Handles an incoming message.
-    pub fn receive(&mut self, id: usize, from: Endpoint, message: Message, dir: &Path, outbox: &Outbox) {
+    pub(crate) fn receive(
+        &mut self,
+        id: usize,
+        from: Endpoint,
+        message: Message,
+        dir: &Path,
+        outbox: &Outbox,
+    ) {
         match message {
             Message::Raft(messages) => {
                 // The messages are lost if the inbox is full or the member has stopped.
@@ -410,23 +417,23 @@ impl Process {
     }
 
     /// Runs a task within the process.
-    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.runtime.spawn(task);
     }
 
     /// Runs a function that starts tasks within the process.
-    pub fn within<T>(&self, start: impl FnOnce() -> T) -> T {
+    pub(crate) fn within<T>(&self, start: impl FnOnce() -> T) -> T {
         let _guard = self.runtime.enter();
         start()
     }
 
     /// Returns the numbers of the watches that it serves.
-    pub fn watches(&self) -> Vec<u64> {
+    pub(crate) fn watches(&self) -> Vec<u64> {
         self.watches.keys().copied().collect()
     }
 
     /// Returns the applied index.
-    pub fn applied(&self) -> LogIndex {
+    pub(crate) fn applied(&self) -> LogIndex {
         self.node.applied()
     }
 }
@@ -451,7 +458,7 @@ fn clock_now(local: Nanos) -> std::time::Instant {
 }
 
 /// Copies the files of a checkpoint. Subdirectories are not copied.
-pub fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
+pub(crate) fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
     let _ = std::fs::remove_dir_all(to);
     std::fs::create_dir_all(to)?;
     for entry in std::fs::read_dir(from)? {
@@ -462,7 +469,7 @@ pub fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
 }
 
 /// Returns the duration of a write with fsync.
-pub fn disk_time(rng: &mut crate::world::rng::Rng, percent: u64) -> Nanos {
+pub(crate) fn disk_time(rng: &mut crate::world::rng::Rng, percent: u64) -> Nanos {
     let base = match rng.below(1000) {
         0..900 => rng.within(MILLI / 10, 2 * MILLI),
         900..995 => rng.within(2 * MILLI, 12 * MILLI),

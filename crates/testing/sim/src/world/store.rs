@@ -21,13 +21,13 @@ const CRASH_POINTS: usize = 64;
 const BATCHES_PER_AUTOMATIC_FLUSH: u64 = 150;
 
 /// File in a store's directory with the ID of its simulated store.
-pub const NAME: &str = "sim-id";
+pub(crate) const NAME: &str = "sim-id";
 /// File in a checkpoint with its digest.
 const DIGEST: &str = "sim-digest";
 
 /// Digest of the replicated state. Equal on all members at the same applied index.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Digest {
+pub(crate) struct Digest {
     /// Sum over all changes of keys ever written.
     pub log: u64,
     /// Sum over leases, users, roles, members, alarms and revisions. Excludes data that compactions remove.
@@ -35,11 +35,11 @@ pub struct Digest {
 }
 
 /// Applied index, and the digest after it.
-pub type AppliedDigest = (u64, Digest);
+pub(crate) type AppliedDigest = (u64, Digest);
 
 /// All stores of one member. They outlive its process.
 #[derive(Default)]
-pub struct Stores {
+pub(crate) struct Stores {
     stores: Mutex<BTreeMap<u64, Arc<SimStore>>>,
     applied_digests: Arc<Mutex<Vec<AppliedDigest>>>,
     next: Mutex<u64>,
@@ -51,7 +51,7 @@ pub struct Stores {
 
 impl Stores {
     /// Opens the store in a directory: the existing one, a copy of a checkpoint, or a new one.
-    pub fn open(&self, dir: &Path) -> Result<Arc<dyn Backend>> {
+    pub(crate) fn open(&self, dir: &Path) -> Result<Arc<dyn Backend>> {
         let failed = |error: std::io::Error| storage::Error::Engine(error.to_string());
         let id = fs::read_to_string(dir.join(NAME)).ok();
         let known = id.and_then(|id| {
@@ -96,12 +96,12 @@ impl Stores {
     }
 
     /// Registers a callback for newly opened stores.
-    pub fn observe(&self, observer: crate::world::disk::Observer) {
+    pub(crate) fn observe(&self, observer: crate::world::disk::Observer) {
         *self.observer.lock() = Some(observer);
     }
 
     /// Returns a number that grows with every write and flush.
-    pub fn generation(&self) -> u64 {
+    pub(crate) fn generation(&self) -> u64 {
         let stores = self.stores.lock();
         stores
             .values()
@@ -110,14 +110,14 @@ impl Stores {
     }
 
     /// Returns the highest index ever applied.
-    pub fn applied(&self) -> u64 {
+    pub(crate) fn applied(&self) -> u64 {
         let stores = self.stores.lock();
         let applied = stores.values().map(|store| store.applied.load(Ordering::Relaxed));
         applied.max().unwrap_or(0)
     }
 
     /// Returns a copy of the stores as [`Stores::crash`] would leave them.
-    pub fn crashed(&self, kept: usize) -> Stores {
+    pub(crate) fn crashed(&self, kept: usize) -> Stores {
         let applied_digests = Arc::default();
         let stores = self.stores.lock();
         let stores = stores
@@ -133,7 +133,7 @@ impl Stores {
     }
 
     /// Returns applied index and digest of the store opened last.
-    pub fn state(&self) -> Option<AppliedDigest> {
+    pub(crate) fn state(&self) -> Option<AppliedDigest> {
         let store = self.stores.lock().get(&*self.current.lock())?.clone();
         let index = store.rows.get(ColumnFamily::Meta, b"applied_index").ok()??;
         let index = index[..].try_into().ok().map(u64::from_be_bytes)?;
@@ -141,20 +141,20 @@ impl Stores {
     }
 
     /// Simulates a crash: only `kept` batches after the last flush survive.
-    pub fn crash(&self, kept: usize) {
+    pub(crate) fn crash(&self, kept: usize) {
         for store in self.stores.lock().values_mut() {
             *store = store.crash(kept, &self.applied_digests);
         }
     }
 
     /// Returns the digests recorded since the last call.
-    pub fn take_applied_digests(&self) -> Vec<AppliedDigest> {
+    pub(crate) fn take_applied_digests(&self) -> Vec<AppliedDigest> {
         std::mem::take(&mut *self.applied_digests.lock())
     }
 }
 
 /// In-memory store that maintains its digest.
-pub struct SimStore {
+pub(crate) struct SimStore {
     rows: MemoryBackend,
     /// Number of batches after a flush that can each be the last before a crash.
     points: usize,

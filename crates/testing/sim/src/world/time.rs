@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 pub type Nanos = u64;
 
 /// A microsecond.
-pub const MICRO: Nanos = 1_000;
+pub(crate) const MICRO: Nanos = 1_000;
 /// A millisecond.
-pub const MILLI: Nanos = 1_000_000;
+pub(crate) const MILLI: Nanos = 1_000_000;
 /// A second.
 pub const SECOND: Nanos = 1_000_000_000;
 
@@ -21,7 +21,7 @@ pub const SECOND: Nanos = 1_000_000_000;
 pub(crate) const BEGIN_UNIX: Duration = Duration::from_secs(1_893_456_000);
 
 /// Clocks and random numbers of one member. The monotonic clock has its own rate, and the wall clock can jump.
-pub struct SkewedClock {
+pub(crate) struct SkewedClock {
     state: Mutex<Rate>,
     local: AtomicU64,
     day_offset_millis: AtomicI64,
@@ -37,7 +37,7 @@ struct Rate {
 
 impl SkewedClock {
     /// Returns a clock that follows true time.
-    pub fn new(now: Nanos, rng: Rng) -> SkewedClock {
+    pub(crate) fn new(now: Nanos, rng: Rng) -> SkewedClock {
         SkewedClock {
             state: Mutex::new(Rate {
                 since: now,
@@ -51,7 +51,7 @@ impl SkewedClock {
     }
 
     /// Changes the rate of the clock.
-    pub fn set_rate(&self, now: Nanos, ppm: u64) {
+    pub(crate) fn set_rate(&self, now: Nanos, ppm: u64) {
         let local = self.set(now);
         *self.state.lock() = Rate {
             since: now,
@@ -61,12 +61,12 @@ impl SkewedClock {
     }
 
     /// Makes the wall clock jump.
-    pub fn jump(&self, millis: i64) {
+    pub(crate) fn jump(&self, millis: i64) {
         self.day_offset_millis.fetch_add(millis, Ordering::Relaxed);
     }
 
     /// Advances the clock to a true time. Returns the time that it shows.
-    pub fn set(&self, now: Nanos) -> Nanos {
+    pub(crate) fn set(&self, now: Nanos) -> Nanos {
         let rate = self.state.lock();
         let passed = u128::from(now.saturating_sub(rate.since)) * u128::from(rate.ppm) / 1_000_000;
         let local = rate.local + passed as u64;
@@ -101,12 +101,12 @@ impl Environment for SkewedClock {
     clippy::disallowed_methods,
     reason = "an Instant cannot be constructed otherwise; only differences matter"
 )]
-pub fn origin() -> Instant {
+pub(crate) fn origin() -> Instant {
     static ORIGIN: OnceLock<Instant> = OnceLock::new();
     *ORIGIN.get_or_init(Instant::now)
 }
 
 /// Formats a time in seconds.
-pub fn show(at: Nanos) -> String {
+pub(crate) fn show(at: Nanos) -> String {
     format!("{:>4}.{:06}", at / SECOND, at % SECOND / MICRO)
 }

@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 
 /// Sender or receiver of a message.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Endpoint {
+pub(crate) enum Endpoint {
     /// A host, by number.
     Host(usize),
     /// A member, by ID. The network looks for its host.
@@ -25,7 +25,7 @@ pub enum Endpoint {
 }
 
 /// Message with its sender and receiver.
-pub struct Envelope {
+pub(crate) struct Envelope {
     /// Sender.
     pub from: Endpoint,
     /// Receiver.
@@ -35,7 +35,7 @@ pub struct Envelope {
 }
 
 /// Messages between members and clients.
-pub enum Message {
+pub(crate) enum Message {
     /// Raft messages, sent as one packet.
     Raft(Vec<Bytes>),
     /// Snapshot with its files.
@@ -63,7 +63,7 @@ pub enum Message {
 impl Message {
     /// Returns whether the message contains proposals that are not bound to a term. The transport must not duplicate
     /// those: they would be applied twice.
-    pub fn proposes(&self) -> bool {
+    pub(crate) fn proposes(&self) -> bool {
         // An encoded raft message begins with its type, field 1. 2 is MsgPropose.
         match self {
             Message::Raft(messages) => messages.iter().any(|message| message.starts_with(&[0x08, 0x02])),
@@ -72,7 +72,7 @@ impl Message {
     }
 
     /// Removes the flag with which a leader offers bound proposals, and all reports.
-    pub fn hide_bound_proposals(&mut self) {
+    pub(crate) fn hide_bound_proposals(&mut self) {
         let messages = match self {
             Message::Raft(messages) => &mut messages[..],
             Message::Snapshot(message, _) => std::slice::from_mut(message),
@@ -89,7 +89,7 @@ impl Message {
 
 /// Requests between members.
 #[derive(Clone, Debug)]
-pub enum PeerRequest {
+pub(crate) enum PeerRequest {
     /// Passes on the remaining times of leases.
     HandOver(node::LeaseHandover),
     /// Renews a lease.
@@ -110,7 +110,7 @@ pub enum PeerRequest {
 
 /// Responses between members.
 #[derive(Clone, Debug)]
-pub enum PeerResponse {
+pub(crate) enum PeerResponse {
     /// Whether the handover was used.
     Inherited(bool),
     /// TTL.
@@ -130,10 +130,10 @@ pub enum PeerResponse {
 }
 
 /// Version of all simulated members.
-pub const VERSION: &str = "3.7.1";
+pub(crate) const VERSION: &str = "3.7.1";
 
 /// Executes a request of another member.
-pub async fn serve_peer(node: &Handle, request: PeerRequest) -> Result<PeerResponse> {
+pub(crate) async fn serve_peer(node: &Handle, request: PeerRequest) -> Result<PeerResponse> {
     Ok(match request {
         PeerRequest::HandOver(handover) => PeerResponse::Inherited(node.leases().inherit(&handover)),
         PeerRequest::KeepAlive(lease) => {
@@ -156,7 +156,7 @@ pub async fn serve_peer(node: &Handle, request: PeerRequest) -> Result<PeerRespo
 
 /// Messages sent and not yet given to the network.
 #[derive(Clone, Default)]
-pub struct Outbox {
+pub(crate) struct Outbox {
     sent: Arc<Mutex<Vec<Envelope>>>,
     /// All faults have ended: watch readers are no longer slow.
     pub healed: Arc<AtomicBool>,
@@ -172,7 +172,7 @@ pub struct Outbox {
 
 impl Outbox {
     /// Sends a message.
-    pub fn put(&self, from: Endpoint, to: Endpoint, message: Message) {
+    pub(crate) fn put(&self, from: Endpoint, to: Endpoint, message: Message) {
         self.sent.lock().push(Envelope { from, to, message });
     }
 
@@ -184,13 +184,13 @@ impl Outbox {
     }
 
     /// Takes all messages.
-    pub fn take(&self) -> Vec<Envelope> {
+    pub(crate) fn take(&self) -> Vec<Envelope> {
         std::mem::take(&mut *self.sent.lock())
     }
 }
 
 /// Transport of one member.
-pub struct SimTransport {
+pub(crate) struct SimTransport {
     /// Number of its host.
     pub host: usize,
     /// Outgoing messages.
@@ -205,7 +205,7 @@ pub struct SimTransport {
 
 /// The connections between a member and another one.
 #[derive(Clone, Copy)]
-pub struct Link {
+pub(crate) struct Link {
     /// True time at which this member has opened its own connection, if it could.
     pub since: Option<u64>,
     /// Whether the other member could open one.
@@ -214,7 +214,7 @@ pub struct Link {
 
 /// Requests without a response yet, by number.
 #[derive(Default)]
-pub struct PendingRequests {
+pub(crate) struct PendingRequests {
     next: u64,
     waiting: BTreeMap<u64, oneshot::Sender<Result<PeerResponse>>>,
 }
@@ -226,7 +226,7 @@ impl SimTransport {
     }
 
     /// Creates the transport of a member that has just started.
-    pub fn new(host: usize, outbox: Outbox, incarnation: u64) -> Arc<SimTransport> {
+    pub(crate) fn new(host: usize, outbox: Outbox, incarnation: u64) -> Arc<SimTransport> {
         let pending = PendingRequests {
             // Separates the numbers of different incarnations, so that late responses are dropped.
             next: incarnation << 32,
@@ -242,7 +242,7 @@ impl SimTransport {
     }
 
     /// Completes a request.
-    pub fn on_response(&self, number: u64, response: Result<PeerResponse>) {
+    pub(crate) fn on_response(&self, number: u64, response: Result<PeerResponse>) {
         if let Some(sender) = self.pending.lock().waiting.remove(&number) {
             let _ = sender.send(response);
         }

@@ -24,8 +24,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 support::seeded_bugs::declare! {
     /// Bugs that the tests of this module must find.
-    #[allow(dead_code, unreachable_pub, reason = "only the tests list them")]
-    pub enum TargetBug {
+    pub(crate) enum TargetBug {
         /// A store counts as unfinished although its log may be elsewhere.
         FinishedStoreRemoved,
         /// The database of etcd, or the placeholder of a member that has run, counts as unused.

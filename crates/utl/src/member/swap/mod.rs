@@ -29,7 +29,7 @@ const INSTALL: &str = "install";
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of this module must find.
-    pub enum SwapBug {
+    pub(crate) enum SwapBug {
         /// The journal does not record that the old data has moved, so a second run moves the new data too.
         StepNotRecorded,
         /// A separate log stays in place.
@@ -51,8 +51,8 @@ pub(super) enum Old {
 /// The location of a member's data.
 #[derive(Clone, Debug)]
 pub(super) struct Dirs {
-    pub data: PathBuf,
-    pub wal: PathBuf,
+    pub(crate) data: PathBuf,
+    pub(crate) wal: PathBuf,
 }
 
 impl std::fmt::Display for Dirs {
@@ -118,13 +118,13 @@ impl Dirs {
 
 /// The changes of one data directory, which the caller has locked.
 pub(super) struct Swap<'a> {
-    pub dirs: &'a Dirs,
+    pub(crate) dirs: &'a Dirs,
     /// Runs after each change. The model fails here to simulate a kill.
-    pub changed: &'a dyn Fn() -> io::Result<()>,
+    pub(crate) changed: &'a dyn Fn() -> io::Result<()>,
     /// Renames a file. The model fails here to simulate a mount point.
-    pub rename: &'a dyn Fn(&Path, &Path) -> io::Result<()>,
+    pub(crate) rename: &'a dyn Fn(&Path, &Path) -> io::Result<()>,
     /// Gives a directory to the owner of the data.
-    pub keep_owner: &'a dyn Fn(&Path) -> io::Result<()>,
+    pub(crate) keep_owner: &'a dyn Fn(&Path) -> io::Result<()>,
 }
 
 impl Swap<'_> {

@@ -17,26 +17,26 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// What a member says about itself.
 #[derive(Clone)]
 pub(super) struct Answer {
-    pub url: String,
-    pub state: StateResponse,
-    pub is_healthy: bool,
+    pub(crate) url: String,
+    pub(crate) state: StateResponse,
+    pub(crate) is_healthy: bool,
     /// The release of the process that is running.
-    pub version: Option<String>,
+    pub(crate) version: Option<String>,
     /// Alarms and problems, such as a backup that is behind.
-    pub errors: Vec<String>,
+    pub(crate) errors: Vec<String>,
 }
 
 /// What all members have said.
 #[derive(Clone, Default)]
 pub(super) struct Survey {
     /// By the member's ID.
-    pub answers: BTreeMap<u64, Answer>,
+    pub(crate) answers: BTreeMap<u64, Answer>,
     /// Why the others have not answered, by their URL.
-    pub errors: BTreeMap<String, String>,
+    pub(crate) errors: BTreeMap<String, String>,
     /// The member list of the voters that have a quorum, if they agree.
-    pub members: Option<Vec<Member>>,
+    pub(crate) members: Option<Vec<Member>>,
     /// Voters with different member lists have a quorum each.
-    pub is_split: bool,
+    pub(crate) is_split: bool,
 }
 
 fn options(folder: &Folder, endpoints: Vec<String>, timeout: Duration) -> Options {

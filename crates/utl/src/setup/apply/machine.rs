@@ -71,8 +71,8 @@ pub(super) fn run(user: Option<&str>, host: &str, calls: &str) -> Result<String>
 /// What `inspect` in `machine.sh` has found.
 #[derive(Clone, Default)]
 pub(super) struct Inspection {
-    pub version: String,
-    pub pid: String,
+    pub(crate) version: String,
+    pub(crate) pid: String,
     facts: BTreeSet<String>,
     ticket: String,
     files: BTreeMap<String, File>,
@@ -197,21 +197,21 @@ impl Inspection {
 
 /// How a machine differs from the setup.
 pub(super) struct Comparison {
-    pub machine: state::Machine,
+    pub(crate) machine: state::Machine,
     /// The files that differ, with the setup's text and the checksum of the machine's.
     differing: BTreeMap<String, (String, Option<String>)>,
-    pub by_hand: Vec<String>,
-    pub settings: Vec<Difference>,
+    pub(crate) by_hand: Vec<String>,
+    pub(crate) settings: Vec<Difference>,
 }
 
 /// What the setup knows about a member.
 pub(super) struct Expected<'a> {
-    pub member: &'a Member,
-    pub files: Files,
-    pub records: &'a Records,
+    pub(crate) member: &'a Member,
+    pub(crate) files: Files,
+    pub(crate) records: &'a Records,
     /// Its configuration from before the folder had a description.
-    pub former_settings: Option<Mapping>,
-    pub may_overwrite: bool,
+    pub(crate) former_settings: Option<Mapping>,
+    pub(crate) may_overwrite: bool,
 }
 
 impl Expected<'_> {

@@ -23,19 +23,19 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Session<'a> {
-    pub folder: &'a Folder,
-    pub validity: Validity,
-    pub runtime: Runtime,
+    pub(crate) folder: &'a Folder,
+    pub(crate) validity: Validity,
+    pub(crate) runtime: Runtime,
     /// Stays the same during a run, even if the file is edited.
     written: String,
-    pub description: Description,
+    pub(crate) description: Description,
     may_overwrite: bool,
-    pub may_hand_over: bool,
-    pub inspections: BTreeMap<String, Result<Inspection>>,
-    pub comparisons: BTreeMap<String, Comparison>,
-    pub survey: Survey,
+    pub(crate) may_hand_over: bool,
+    pub(crate) inspections: BTreeMap<String, Result<Inspection>>,
+    pub(crate) comparisons: BTreeMap<String, Comparison>,
+    pub(crate) survey: Survey,
     /// Read again only for a new plan, because it takes two calls for each application.
-    pub access: Option<Access>,
+    pub(crate) access: Option<Access>,
 }
 
 impl<'a> Session<'a> {

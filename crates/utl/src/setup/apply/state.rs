@@ -6,43 +6,43 @@ use std::collections::BTreeMap;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct State {
     /// The described members.
-    pub members: Vec<Member>,
+    pub(crate) members: Vec<Member>,
     /// `None` unless a voter has answered with a quorum behind it.
-    pub cluster: Option<Cluster>,
+    pub(crate) cluster: Option<Cluster>,
     /// The setup still has the permission to create the cluster.
-    pub may_create: bool,
+    pub(crate) may_create: bool,
     /// With automatic replacement, further members stay spares.
-    pub target_voters: Option<usize>,
+    pub(crate) target_voters: Option<usize>,
     /// The certificates and folders of machines that are no longer described.
-    pub former: Vec<Former>,
-    pub replacement: Option<Stage>,
+    pub(crate) former: Vec<Former>,
+    pub(crate) replacement: Option<Stage>,
     /// The operator may be asked whether the applications have the files for the new CA.
-    pub may_hand_over: bool,
+    pub(crate) may_hand_over: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Member {
-    pub name: String,
-    pub peer_url: String,
-    pub is_replica: bool,
-    pub max_learners: usize,
+    pub(crate) name: String,
+    pub(crate) peer_url: String,
+    pub(crate) is_replica: bool,
+    pub(crate) max_learners: usize,
     /// `None` if it could not be inspected, which says nothing about the member.
-    pub machine: Option<Machine>,
+    pub(crate) machine: Option<Machine>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Machine {
-    pub data: Data,
-    pub is_running: bool,
+    pub(crate) data: Data,
+    pub(crate) is_running: bool,
     /// It has been given the permission to create the cluster, and has not used it.
-    pub has_ticket: bool,
+    pub(crate) has_ticket: bool,
     /// It has got new settings, and has not been seen healthy with them.
-    pub is_on_trial: bool,
+    pub(crate) is_on_trial: bool,
     /// A process that is running lacks some of the described or the installed settings.
-    pub needs_restart: bool,
-    pub certificates: Files,
-    pub revocations: Files,
-    pub settings: Files,
+    pub(crate) needs_restart: bool,
+    pub(crate) certificates: Files,
+    pub(crate) revocations: Files,
+    pub(crate) settings: Files,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -68,32 +68,32 @@ pub(super) enum Files {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Cluster {
-    pub members: Vec<Listed>,
+    pub(crate) members: Vec<Listed>,
     /// The lowest `max-learners` of the members that are running.
-    pub max_learners: usize,
-    pub access: Access,
+    pub(crate) max_learners: usize,
+    pub(crate) access: Access,
 }
 
 /// An entry of the cluster's member list.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Listed {
-    pub id: u64,
+    pub(crate) id: u64,
     /// Empty until the first start of a member that was added.
-    pub name: String,
-    pub peer_url: String,
-    pub is_learner: bool,
-    pub is_started: bool,
+    pub(crate) name: String,
+    pub(crate) peer_url: String,
+    pub(crate) is_learner: bool,
+    pub(crate) is_started: bool,
     /// It has answered. One that has not may still be voting.
-    pub is_healthy: bool,
+    pub(crate) is_healthy: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Access {
-    pub is_enabled: bool,
+    pub(crate) is_enabled: bool,
     /// Somebody has written a key.
-    pub is_used: bool,
+    pub(crate) is_used: bool,
     /// The described applications, and those that an earlier `apply` has created.
-    pub applications: BTreeMap<String, User>,
+    pub(crate) applications: BTreeMap<String, User>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -109,8 +109,8 @@ pub(super) enum User {
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Former {
-    pub name: String,
-    pub hosts: Vec<String>,
+    pub(crate) name: String,
+    pub(crate) hosts: Vec<String>,
 }
 
 impl Member {

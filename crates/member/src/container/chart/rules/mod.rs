@@ -14,7 +14,7 @@ mod tests;
 
 support::seeded_bugs::declare! {
     /// Bugs that the models of the chart must find.
-    pub enum ChartBug {
+    pub(crate) enum ChartBug {
         /// An open port counts as the report of an empty volume.
         OpenPortIsEmpty,
         /// A reply counts for the pod that was asked, whichever pod it names.

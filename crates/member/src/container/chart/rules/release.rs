@@ -8,13 +8,13 @@ use support::seeded_bugs::seeded_bug;
 #[derive(Clone, Debug)]
 pub(crate) struct Release {
     /// Name of the StatefulSet.
-    pub set: String,
+    pub(crate) set: String,
     /// Domain of the headless Service.
-    pub domain: String,
+    pub(crate) domain: String,
     /// Number of pods that the release is to have.
-    pub replicas: u32,
+    pub(crate) replicas: u32,
     /// Number of pods that vote, if the others are read replicas.
-    pub voters: Option<u32>,
+    pub(crate) voters: Option<u32>,
 }
 
 /// An entry of the cluster's member list.

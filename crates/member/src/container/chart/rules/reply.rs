@@ -109,9 +109,9 @@ pub(crate) fn are_all_pods(found: &[IpAddr], service: &[IpAddr]) -> bool {
 /// The result of asking a pod whether its volume is empty.
 #[derive(Clone, Debug)]
 pub(crate) struct VolumeProbe {
-    pub pod: u32,
-    pub lookup: Lookup,
-    pub answer: Answer,
+    pub(crate) pod: u32,
+    pub(crate) lookup: Lookup,
+    pub(crate) answer: Answer,
 }
 
 impl VolumeProbe {

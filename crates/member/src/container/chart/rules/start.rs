@@ -17,9 +17,9 @@ pub(crate) const EXISTING: &str = "--initial-cluster-state=existing";
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Contents {
     /// Whether the data directory has a log or a store.
-    pub has_data: bool,
+    pub(crate) has_data: bool,
     /// The flags with which the last member of this volume first started, if it has had one.
-    pub first_flags: Option<Vec<String>>,
+    pub(crate) first_flags: Option<Vec<String>>,
 }
 
 impl Contents {
@@ -57,10 +57,10 @@ impl Contents {
 /// A pod without data.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EmptyPod {
-    pub number: u32,
+    pub(crate) number: u32,
     /// Whether its volume has had a member.
-    pub is_emptied: bool,
-    pub source: Source,
+    pub(crate) is_emptied: bool,
+    pub(crate) source: Source,
 }
 
 /// Where a new cluster would get its data.
@@ -138,11 +138,11 @@ pub(crate) fn step(
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Exit {
     /// The exit status was 0, which means that the cluster has removed the member.
-    pub is_removed: bool,
+    pub(crate) is_removed: bool,
     /// The cluster has confirmed the member since this pod was created.
-    pub has_served: bool,
+    pub(crate) has_served: bool,
     /// The member has joined as a learner, and the cluster has never confirmed it.
-    pub is_unconfirmed: bool,
+    pub(crate) is_unconfirmed: bool,
 }
 
 /// What a pod does after its server has exited.

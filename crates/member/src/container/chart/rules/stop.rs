@@ -16,10 +16,10 @@ use support::seeded_bugs::seeded_bug;
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     id: u64,
-    pub is_learner: bool,
-    pub has_leader: bool,
+    pub(crate) is_learner: bool,
+    pub(crate) has_leader: bool,
     /// All members of its cluster, including itself.
-    pub known: BTreeSet<u64>,
+    pub(crate) known: BTreeSet<u64>,
     connected: BTreeSet<u64>,
 }
 
@@ -47,10 +47,10 @@ impl Metrics {
 /// The answers from one address.
 #[derive(Clone, Debug)]
 pub(crate) struct PeerProbe {
-    pub ready: Answer,
-    pub metrics: Answer,
-    pub staying: Answer,
-    pub terminating: Answer,
+    pub(crate) ready: Answer,
+    pub(crate) metrics: Answer,
+    pub(crate) staying: Answer,
+    pub(crate) terminating: Answer,
 }
 
 /// Another voter that is ready.
@@ -63,12 +63,12 @@ struct Voter {
 
 /// What the member of a deleted pod knows. It is a voter, and has a leader.
 pub(crate) struct View<'a> {
-    pub release: &'a Release,
-    pub pod: u32,
-    pub metrics: &'a Metrics,
+    pub(crate) release: &'a Release,
+    pub(crate) pod: u32,
+    pub(crate) metrics: &'a Metrics,
     /// `None` if the pod cannot log in, as after a change of the password.
-    pub members: Option<&'a [Member]>,
-    pub probes: &'a [PeerProbe],
+    pub(crate) members: Option<&'a [Member]>,
+    pub(crate) probes: &'a [PeerProbe],
 }
 
 impl View<'_> {

@@ -29,7 +29,7 @@ const PRIORITY: u8 = 0x20;
 
 /// Flow-control windows: how many bytes the server may send before we release them.
 #[derive(Clone, Copy, Debug)]
-pub struct Windows {
+pub(crate) struct Windows {
     /// Window of each stream.
     pub stream: u32,
     /// Window of the connection.
@@ -38,12 +38,12 @@ pub struct Windows {
 
 impl Windows {
     /// Windows that never delay the server.
-    pub const WIDE: Windows = Windows {
+    pub(crate) const WIDE: Windows = Windows {
         stream: 16 << 20,
         connection: 64 << 20,
     };
     /// HTTP/2's defaults.
-    pub const NARROW: Windows = Windows {
+    pub(crate) const NARROW: Windows = Windows {
         stream: 65_535,
         connection: 65_535,
     };
@@ -51,7 +51,7 @@ impl Windows {
 
 /// An event of a call.
 #[derive(Debug)]
-pub struct Event {
+pub(crate) struct Event {
     /// Tag from the caller, which identifies the call.
     pub tag: u64,
     /// Stream of the call.
@@ -62,7 +62,7 @@ pub struct Event {
 
 /// Kind of an [`Event`].
 #[derive(Debug)]
-pub enum EventKind {
+pub(crate) enum EventKind {
     /// A message from the server. [`Connection::bytes`] returns its content.
     Message(Body),
     /// End of the call.
@@ -71,7 +71,7 @@ pub enum EventKind {
 
 /// Location of a message.
 #[derive(Debug)]
-pub enum Body {
+pub(crate) enum Body {
     /// In the connection's buffer, until more bytes are received.
     Inline(Range<usize>),
     /// Copied, because it arrived in several frames.
@@ -88,7 +88,7 @@ struct Stream {
 }
 
 /// A client connection.
-pub struct Connection {
+pub(crate) struct Connection {
     input: Vec<u8>,
     parsed: usize,
     output: Vec<u8>,
@@ -113,7 +113,7 @@ pub struct Connection {
 
 impl Connection {
     /// Creates a connection whose output contains the preface.
-    pub fn new(authority: &str, windows: Windows) -> Self {
+    pub(crate) fn new(authority: &str, windows: Windows) -> Self {
         let mut output = PREFACE.to_vec();
         frame(SETTINGS, 0, 0, 12, &mut output);
         // Disable server push, and set our window per stream.
@@ -160,7 +160,7 @@ impl Connection {
     }
 
     /// Begins a call with its first message, which is the only one if `last` is set. Returns the stream.
-    pub fn call(&mut self, path: &'static str, tag: u64, message: &[u8], last: bool) -> u32 {
+    pub(crate) fn call(&mut self, path: &'static str, tag: u64, message: &[u8], last: bool) -> u32 {
         let stream = self.next_stream;
         self.next_stream += 2;
         let start = self.output.len();
@@ -182,7 +182,7 @@ impl Connection {
     }
 
     /// Sends another message of a call.
-    pub fn send(&mut self, stream: u32, message: &[u8], last: bool) {
+    pub(crate) fn send(&mut self, stream: u32, message: &[u8], last: bool) {
         let mut prefix = [0; 5];
         prefix[1..].copy_from_slice(&(message.len() as u32).to_be_bytes());
         let length = message.len() + prefix.len();
@@ -235,7 +235,7 @@ impl Connection {
     }
 
     /// Cancels a call.
-    pub fn cancel(&mut self, stream: u32) {
+    pub(crate) fn cancel(&mut self, stream: u32) {
         if self.streams.remove(&stream).is_some() {
             frame(RST_STREAM, 0, stream, 4, &mut self.output);
             self.output.extend_from_slice(&8u32.to_be_bytes());
@@ -243,12 +243,12 @@ impl Connection {
     }
 
     /// Returns the output. The caller removes the bytes that it has sent.
-    pub fn output(&mut self) -> &mut Vec<u8> {
+    pub(crate) fn output(&mut self) -> &mut Vec<u8> {
         &mut self.output
     }
 
     /// Adds bytes from the server. Bodies of earlier events become invalid.
-    pub fn receive(&mut self, bytes: &[u8]) {
+    pub(crate) fn receive(&mut self, bytes: &[u8]) {
         if self.parsed == self.input.len() && self.data.is_none() {
             self.input.clear();
             self.parsed = 0;
@@ -260,7 +260,7 @@ impl Connection {
     }
 
     /// Ends every call, because the connection is lost.
-    pub fn lost(&mut self, reason: &str) {
+    pub(crate) fn lost(&mut self, reason: &str) {
         let failure = Failure {
             code: UNAVAILABLE,
             message: reason.to_owned(),
@@ -270,7 +270,7 @@ impl Connection {
     }
 
     /// Returns the content of a message.
-    pub fn bytes<'a>(&'a self, body: &'a Body) -> &'a [u8] {
+    pub(crate) fn bytes<'a>(&'a self, body: &'a Body) -> &'a [u8] {
         match body {
             Body::Inline(range) => &self.input[range.clone()],
             Body::Owned(bytes) => bytes,
@@ -278,7 +278,7 @@ impl Connection {
     }
 
     /// Returns the next event that the received bytes contain.
-    pub fn next_event(&mut self) -> Option<Event> {
+    pub(crate) fn next_event(&mut self) -> Option<Event> {
         loop {
             if let Some((stream, failure)) = self.closing.pop_front() {
                 if let Some(event) = self.end(stream, Err(failure)) {

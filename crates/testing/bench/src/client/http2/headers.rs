@@ -9,7 +9,7 @@ use http2::hpack::{Decoder, put_integer, put_string};
 const STATIC_ENTRIES: usize = 61;
 
 /// Encoder of request headers, one per connection.
-pub struct RequestHeaders {
+pub(super) struct RequestHeaders {
     authority: String,
     /// Paths, with the numbers of their entries in the server's table.
     paths: Vec<(&'static str, usize)>,
@@ -33,7 +33,7 @@ const AUTHORITY: usize = 0;
 const FIRST_COMMON: usize = 2;
 
 impl RequestHeaders {
-    pub fn new(authority: &str) -> Self {
+    pub(super) fn new(authority: &str) -> Self {
         RequestHeaders {
             authority: authority.to_owned(),
             paths: Vec::new(),
@@ -42,7 +42,7 @@ impl RequestHeaders {
     }
 
     /// Appends the header block of a request. Pseudo-headers, which begin with a colon, must come first.
-    pub fn write(&mut self, path: &'static str, out: &mut Vec<u8>) {
+    pub(super) fn write(&mut self, path: &'static str, out: &mut Vec<u8>) {
         // :method POST, :scheme http.
         out.extend_from_slice(&[0x83, 0x86]);
         let first = self.added == 0;
@@ -87,11 +87,11 @@ fn literal(static_name: u8, name: &str, value: &str, out: &mut Vec<u8>) {
 
 /// Decoder of response headers, one per connection.
 #[derive(Default)]
-pub struct ResponseHeaders(Decoder);
+pub(super) struct ResponseHeaders(Decoder);
 
 /// Status of a call from one header block.
 #[derive(Default)]
-pub struct CallStatus {
+pub(super) struct CallStatus {
     http: Option<u16>,
     status: Option<u32>,
     message: String,
@@ -99,7 +99,7 @@ pub struct CallStatus {
 
 impl CallStatus {
     /// Returns the result of a call that ended with these headers.
-    pub fn result(self) -> Result<(), Failure> {
+    pub(super) fn result(self) -> Result<(), Failure> {
         match (self.status, self.http) {
             (Some(0), _) => Ok(()),
             (Some(code), _) => Err(Failure {
@@ -116,7 +116,7 @@ impl CallStatus {
 
 impl ResponseHeaders {
     /// Decodes a complete header block. Returns `None` if it is malformed.
-    pub fn read(&mut self, block: &[u8]) -> Option<CallStatus> {
+    pub(super) fn read(&mut self, block: &[u8]) -> Option<CallStatus> {
         let mut call = CallStatus::default();
         let decoded = self.0.decode(block, |_, name, value| match name {
             b":status" => call.http = number(value),

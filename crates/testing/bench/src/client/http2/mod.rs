@@ -6,12 +6,12 @@
 mod connection;
 mod headers;
 
-pub use connection::{Connection, Event, EventKind, Windows};
+pub(crate) use connection::{Connection, Event, EventKind, Windows};
 
 /// Error of a call.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{message} (gRPC code {code})")]
-pub struct Failure {
+pub(crate) struct Failure {
     /// gRPC status code.
     pub code: u32,
     /// Message from the server, or ours if the server sent none.
@@ -28,7 +28,7 @@ impl Failure {
 
     /// Returns whether the request exceeds a limit of the server. Overload has the same code as gRPC's limit, so only
     /// the texts tell.
-    pub fn is_too_large(&self) -> bool {
+    pub(crate) fn is_too_large(&self) -> bool {
         let texts = [
             "received message larger than max",
             "request is too large",

@@ -10,7 +10,7 @@ use std::process::Command;
 
 /// Runs `--fault` once during a load of puts, with `--seconds` before and after it. The endpoints must be members that
 /// survive it.
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(crate) fn run(options: &Options) -> Result<Outcome> {
     let Some(fault) = &options.fault else {
         let advice = "failover needs --fault, such as --fault 'kill -9 PID_OF_THE_LEADER', and the other members as --endpoints";
         return Err(Error::Precondition(advice.to_owned()));

@@ -1,14 +1,14 @@
 //! Workloads that run another program.
 
-pub mod failover;
-pub mod witness;
+pub(super) mod failover;
+pub(super) mod witness;
 
 use crate::options::Options;
 use crate::{Error, Result};
 use std::process::Command;
 
 /// Runs `--command` to its end, and returns its standard output.
-pub fn run_command(options: &Options) -> Result<String> {
+pub(super) fn run_command(options: &Options) -> Result<String> {
     let Some(command) = &options.command else {
         return Err(Error::Precondition("this workload needs --command".to_owned()));
     };

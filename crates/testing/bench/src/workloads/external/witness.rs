@@ -6,7 +6,7 @@ use crate::server::Server;
 use crate::{Error, Result};
 
 /// Runs `--command`, which must send `--total` requests. Adds the servers' resource usage to what it prints.
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(crate) fn run(options: &Options) -> Result<Outcome> {
     let Some(total) = options.total else {
         let advice = "witness needs --total, with the same number as in --command";
         return Err(Error::Precondition(advice.to_owned()));

@@ -21,7 +21,7 @@ const EXPIRY_TIMEOUT: u64 = 300 * SECOND;
 
 /// Grants the leases with one key each. Measures puts while the leases exist, and from the first expiry until all keys
 /// are deleted.
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(crate) fn run(options: &Options) -> Result<Outcome> {
     let job = Job {
         connections: 8,
         clients: 256,

@@ -8,12 +8,12 @@ use model::pb::etcdserverpb::LeaseGrantRequest;
 use prost::Message;
 
 /// Plan that grants leases with a time to live of `--ttl`.
-pub struct Grant {
+pub(crate) struct Grant {
     ttl: i64,
 }
 
 impl Grant {
-    pub fn new(options: &Options) -> Grant {
+    pub(crate) fn new(options: &Options) -> Grant {
         Grant { ttl: options.ttl }
     }
 }

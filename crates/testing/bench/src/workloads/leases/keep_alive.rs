@@ -18,7 +18,7 @@ use prost::Message;
 const TTL: i64 = 3600;
 
 /// Each client has a lease and a stream, and sends its next renewal after the response to the last one.
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(crate) fn run(options: &Options) -> Result<Outcome> {
     let mut caller = Caller::connect(&options.endpoints[0])?;
     let mut renewals = Vec::new();
     for _ in 0..options.clients {

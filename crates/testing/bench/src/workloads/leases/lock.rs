@@ -16,7 +16,7 @@ use std::collections::HashMap;
 /// Longer than any run, so that a lease does not expire while its client waits.
 const TTL: i64 = 3600;
 
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(crate) fn run(options: &Options) -> Result<Outcome> {
     measure(options, &|_| Box::new(Contender::default()))
 }
 

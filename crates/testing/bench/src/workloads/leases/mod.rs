@@ -1,6 +1,6 @@
 //! Workloads with leases.
 
-pub mod expiry;
-pub mod grant;
-pub mod keep_alive;
-pub mod lock;
+pub(super) mod expiry;
+pub(super) mod grant;
+pub(super) mod keep_alive;
+pub(super) mod lock;

@@ -22,7 +22,7 @@ use model::pb::etcdserverpb::{RangeRequest, RangeResponse};
 const EVENT_TIMEOUT: Nanos = 60 * clock::SECOND;
 
 /// Writes `--events` events, then opens `--watchers` watchers of all keys that start before them.
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(crate) fn run(options: &Options) -> Result<Outcome> {
     let mut caller = Caller::connect(&options.endpoints[0])?;
     let request = RangeRequest {
         key: END.into(),

@@ -30,22 +30,22 @@ const CREATE_TIMEOUT: Nanos = 60 * clock::SECOND;
 const WATCH_TAG: u64 = u64::MAX;
 
 /// Runs watchers of one key.
-pub fn run(options: &Options) -> Result<Outcome> {
+pub(crate) fn run(options: &Options) -> Result<Outcome> {
     fan_out(options, Shape::OneKey)
 }
 
 /// Runs a hundred watchers per prefix. The prefixes are written in turn.
-pub fn prefixes(options: &Options) -> Result<Outcome> {
+pub(crate) fn prefixes(options: &Options) -> Result<Outcome> {
     fan_out(options, Shape::Prefixes)
 }
 
 /// Runs watchers of one key, and the same number on connections that are never read.
-pub fn slow(options: &Options) -> Result<Outcome> {
+pub(crate) fn slow(options: &Options) -> Result<Outcome> {
     fan_out(options, Shape::HalfSlow)
 }
 
 /// Runs one watcher. The leader gets the next put when the last one is answered and its event has arrived.
-pub fn delay(options: &Options) -> Result<Outcome> {
+pub(crate) fn delay(options: &Options) -> Result<Outcome> {
     let options = Options {
         conns: 1,
         watchers: 1,

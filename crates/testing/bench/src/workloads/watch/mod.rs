@@ -1,7 +1,7 @@
 //! Code that the watch workloads share: opening watchers, and reading events without decoding them completely.
 
-pub mod catch_up;
-pub mod fan_out;
+pub(super) mod catch_up;
+pub(super) mod fan_out;
 
 use crate::client::event_loop::{At, EventLoop};
 use crate::client::grpc::method::WATCH;
@@ -12,7 +12,7 @@ use prost::Message;
 
 /// Range and start revision of a watcher.
 #[derive(Clone, Debug)]
-pub struct Target {
+pub(super) struct Target {
     pub key: Vec<u8>,
     /// End of the range, empty for a single key.
     pub end: Vec<u8>,
@@ -21,7 +21,7 @@ pub struct Target {
 }
 
 /// Opens watchers on one stream of a connection, as etcd's own clients do.
-pub fn open(
+pub(super) fn open(
     event_loop: &mut EventLoop,
     connection: usize,
     tag: u64,
@@ -48,7 +48,7 @@ pub fn open(
 
 /// Kind of a watch response.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum WatchResponseKind {
+pub(super) enum WatchResponseKind {
     /// The watcher was created.
     Created,
     /// The watcher was canceled.
@@ -58,7 +58,7 @@ pub enum WatchResponseKind {
 }
 
 /// Reads a response, and passes the value of each event to `each`.
-pub fn read(message: &[u8], mut each: impl FnMut(&[u8])) -> WatchResponseKind {
+pub(super) fn read(message: &[u8], mut each: impl FnMut(&[u8])) -> WatchResponseKind {
     let mut events = 0;
     for field in fields(message) {
         match field {

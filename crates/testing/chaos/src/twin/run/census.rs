@@ -17,7 +17,7 @@ fn mark(machine: usize) -> String {
 }
 
 /// Returns those of the machines that acknowledge a write in time.
-pub async fn serving(site: &Site, machines: &[usize]) -> Vec<usize> {
+pub(super) async fn serving(site: &Site, machines: &[usize]) -> Vec<usize> {
     let write = async |machine: &usize| {
         site.write(*machine, &mark(*machine), PATIENCE_SECONDS)
             .await
@@ -32,7 +32,7 @@ pub async fn serving(site: &Site, machines: &[usize]) -> Vec<usize> {
 }
 
 /// Ends the applications, and fills in the outcome.
-pub async fn take(site: &mut Site, setup_steps: usize) {
+pub(super) async fn take(site: &mut Site, setup_steps: usize) {
     let serving = serving(site, &site.switched_on()).await;
     check_watches(site, &serving).await;
     site.end_applications(|_| true);
@@ -90,7 +90,7 @@ pub async fn take(site: &mut Site, setup_steps: usize) {
 }
 
 /// Checks that a cluster whose members all serve ends up healthy. Call after [`take`].
-pub async fn check_verdicts(site: &mut Site) {
+pub(super) async fn check_verdicts(site: &mut Site) {
     let mut found = site.acknowledged.false_verdicts.take();
     let mut excused = 0;
     for (name, cluster) in site
@@ -131,7 +131,7 @@ pub async fn check_verdicts(site: &mut Site) {
 }
 
 /// Returns the key that the setup writes.
-pub fn first_key(cluster: ClusterName) -> String {
+pub(super) fn first_key(cluster: ClusterName) -> String {
     format!("{WRITTEN}first/{}", cluster.0)
 }
 

@@ -14,16 +14,16 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// The key that all clients watch.
-pub const WATCHED: &str = "watched";
+pub(super) const WATCHED: &str = "watched";
 /// The prefix of the keys that must not get lost.
-pub const WRITTEN: &str = "written/";
+pub(super) const WRITTEN: &str = "written/";
 pub(super) const PAUSE: Duration = Duration::from_millis(500);
 /// Longer than the timeout of a server, and than any stall.
 const PATIENCE_SECONDS: u64 = 40;
 /// Far from the durations of most stalls, so that chance does not decide whether a lease survives.
 const LEASE_SECONDS: i64 = 9;
 
-pub struct Write {
+pub(super) struct Write {
     pub cluster: ClusterName,
     pub key: String,
     /// The machine that has acknowledged it, if the client has only one.
@@ -34,14 +34,14 @@ pub struct Write {
 
 /// The acknowledged writes of all applications.
 #[derive(Default)]
-pub struct Acknowledged {
+pub(super) struct Acknowledged {
     pub writes: RefCell<Vec<Write>>,
     pub waived: Cell<Option<ClusterName>>,
     verdicts: RefCell<Verdicts>,
     pub false_verdicts: RefCell<BTreeMap<ClusterName, String>>,
 }
 
-pub struct Application {
+pub(super) struct Application {
     pub name: String,
     pub cluster: ClusterName,
     /// The only machine that it uses. Without one, it uses all of the cluster.
@@ -56,7 +56,7 @@ pub struct Application {
 
 impl Application {
     /// Begins when a member serves, and never ends.
-    pub async fn run(self: Rc<Self>, acknowledged: Rc<Acknowledged>) {
+    pub(super) async fn run(self: Rc<Self>, acknowledged: Rc<Acknowledged>) {
         let mut turn = 0;
         while within(2, self.connection(turn).await.get(WATCHED)).await.is_err() {
             turn += 1;
@@ -77,7 +77,7 @@ impl Application {
     }
 
     /// Notes that the application is being ended.
-    pub fn interrupt(&self) {
+    pub(super) fn interrupt(&self) {
         let is_waiting = self
             .waits_since
             .take()

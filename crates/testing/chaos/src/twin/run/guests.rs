@@ -13,7 +13,7 @@ use std::process::Command;
 const COMPACTED: &str = "compact_rev_key";
 
 /// Adds the program of a machine and its own flags. Returns whether it is etcd.
-pub fn add_program(
+pub(super) fn add_program(
     command: &mut Command,
     programs: &Programs,
     visit: &Visit,
@@ -44,7 +44,7 @@ pub fn add_program(
     Ok(true)
 }
 
-pub async fn compact(site: &Site, machine: usize) -> anyhow::Result<()> {
+pub(super) async fn compact(site: &Site, machine: usize) -> anyhow::Result<()> {
     let mut client = site.client(machine).await;
     let found = client.get(COMPACTED, None).await?;
     let (revision, version) = (
@@ -58,7 +58,7 @@ pub async fn compact(site: &Site, machine: usize) -> anyhow::Result<()> {
     Ok(client.compact(revision, None).await.map(drop)?)
 }
 
-pub async fn check(site: &Site, machine: usize, audit: Audit) -> anyhow::Result<()> {
+pub(super) async fn check(site: &Site, machine: usize, audit: Audit) -> anyhow::Result<()> {
     if audit != Audit::CaughtUp {
         return within(PATIENCE_SECONDS, examine(site, machine, audit)).await;
     }

@@ -15,7 +15,7 @@ use super::outcome::Outcome;
 use super::schedule::Schedule;
 use super::schedule::step::Action;
 use anyhow::Context;
-pub use site::Programs;
+pub(super) use site::Programs;
 use site::{ROOT, Site};
 use std::process::Command;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use tokio::time::sleep;
 /// Time after the last step and the last stall, in which members meet and react to each other.
 const SETTLING: Duration = Duration::from_secs(6);
 
-pub async fn run(programs: Programs, schedule: &Schedule) -> anyhow::Result<Outcome> {
+pub(super) async fn run(programs: Programs, schedule: &Schedule) -> anyhow::Result<Outcome> {
     crate::namespaces::prepare()?;
     std::fs::create_dir(ROOT)?;
     crate::testbed::run(

@@ -15,10 +15,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Time for a command, or for a member to serve. etcd refuses changes of members for five seconds after a start.
-pub const PATIENCE_SECONDS: u64 = 12;
+pub(super) const PATIENCE_SECONDS: u64 = 12;
 
 /// Carries out a step, and adds it to the timeline.
-pub async fn perform(site: &mut Site, step: &Step) -> anyhow::Result<()> {
+pub(super) async fn perform(site: &mut Site, step: &Step) -> anyhow::Result<()> {
     site.step += 1;
     // The time of day, as in the logs of the members.
     let now = rustix::time::clock_gettime(rustix::time::ClockId::Realtime);
@@ -172,7 +172,7 @@ async fn stall(site: &mut Site, machine: usize, what: Stall, seconds: u64) {
 }
 
 /// Runs the server's tool whose name ends with `suffix`, as root.
-pub async fn tool(site: &Site, machine: usize, suffix: &str, arguments: &str) -> anyhow::Result<()> {
+pub(super) async fn tool(site: &Site, machine: usize, suffix: &str, arguments: &str) -> anyhow::Result<()> {
     let product = if site.programs.is_etcd { "etcd" } else { "quorate" };
     let program = site.programs.server.with_file_name(format!("{product}{suffix}"));
     finish(

@@ -11,26 +11,26 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 #[derive(Clone, Copy, Debug)]
-pub enum Protocol {
+pub(super) enum Protocol {
     Grpc,
     Json,
 }
 
 #[derive(Clone)]
-pub enum Connection {
+pub(super) enum Connection {
     Grpc(Box<Client>),
     Json { host: String },
 }
 
 /// Returns a gRPC client. It sends no pings, because etcd with default flags closes connections for frequent ones.
-pub async fn grpc(host: &str) -> Client {
+pub(super) async fn grpc(host: &str) -> Client {
     let options = ConnectOptions::new().with_connect_timeout(Duration::from_secs(5));
     let client = Client::connect([format!("http://{host}:2379")], Some(options)).await;
     client.expect("connections are made lazily")
 }
 
 /// Limits the time of a call.
-pub async fn within<T, E: Into<anyhow::Error>>(
+pub(super) async fn within<T, E: Into<anyhow::Error>>(
     seconds: u64,
     call: impl Future<Output = Result<T, E>>,
 ) -> anyhow::Result<T> {
@@ -39,7 +39,7 @@ pub async fn within<T, E: Into<anyhow::Error>>(
 }
 
 impl Connection {
-    pub async fn new(protocol: Protocol, host: &str) -> Connection {
+    pub(super) async fn new(protocol: Protocol, host: &str) -> Connection {
         match protocol {
             Protocol::Grpc => Connection::Grpc(Box::new(grpc(host).await)),
             Protocol::Json => Connection::Json {
@@ -48,21 +48,21 @@ impl Connection {
         }
     }
 
-    pub async fn put(self, key: &str) -> anyhow::Result<()> {
+    pub(super) async fn put(self, key: &str) -> anyhow::Result<()> {
         match self {
             Connection::Grpc(mut client) => Ok(client.put(key, "", None).await.map(drop)?),
             Connection::Json { host } => call(address(&host), "kv/put", with_key(key)).await.map(drop),
         }
     }
 
-    pub async fn get(self, key: &str) -> anyhow::Result<()> {
+    pub(super) async fn get(self, key: &str) -> anyhow::Result<()> {
         match self {
             Connection::Grpc(mut client) => Ok(client.get(key, None).await.map(drop)?),
             Connection::Json { host } => call(address(&host), "kv/range", with_key(key)).await.map(drop),
         }
     }
 
-    pub async fn grant(self, seconds: i64) -> anyhow::Result<i64> {
+    pub(super) async fn grant(self, seconds: i64) -> anyhow::Result<i64> {
         match self {
             Connection::Grpc(mut client) => Ok(client.lease_grant(seconds, None).await?.id()),
             Connection::Json { host } => {
@@ -73,7 +73,7 @@ impl Connection {
     }
 
     /// Returns whether the lease still exists.
-    pub async fn renew(self, lease: i64) -> anyhow::Result<bool> {
+    pub(super) async fn renew(self, lease: i64) -> anyhow::Result<bool> {
         match self {
             // Opening the stream is a renewal.
             Connection::Grpc(mut client) => match client.lease_keep_alive(lease).await {
@@ -94,7 +94,11 @@ impl Connection {
     }
 
     /// Watches a key until the watch ends. Calls `notify` for each response, with whether it has events.
-    pub async fn watch(self, key: &str, notify: impl Fn(bool)) -> anyhow::Result<std::convert::Infallible> {
+    pub(super) async fn watch(
+        self,
+        key: &str,
+        notify: impl Fn(bool),
+    ) -> anyhow::Result<std::convert::Infallible> {
         match self {
             Connection::Grpc(mut client) => {
                 let mut stream = client.watch(key, None).await?;
@@ -121,7 +125,7 @@ impl Connection {
     }
 }
 
-pub async fn metrics(host: &str) -> anyhow::Result<String> {
+pub(super) async fn metrics(host: &str) -> anyhow::Result<String> {
     let (mut stream, mut page) = (TcpStream::connect((host, 2379)).await?, String::new());
     stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
     stream.read_to_string(&mut page).await?;
@@ -132,6 +136,6 @@ fn with_key(key: &str) -> Value {
     json!({"key": BASE64_STANDARD.encode(key)})
 }
 
-pub fn address(host: &str) -> SocketAddr {
+pub(super) fn address(host: &str) -> SocketAddr {
     SocketAddr::new(host.parse().expect("hosts are IP addresses"), 2379)
 }

@@ -8,7 +8,7 @@ use crate::twin::schedule::step::{Action, Change, MACHINES, Peer, Settings, Step
 use anyhow::Context;
 
 /// Tries one remedy after the other, and records which has helped each member.
-pub async fn apply(site: &mut Site) {
+pub(super) async fn apply(site: &mut Site) {
     for remedy in [Remedy::Restart, Remedy::PrintedCommand, Remedy::Replacement] {
         let members = site
             .outcome

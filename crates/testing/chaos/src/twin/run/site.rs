@@ -19,10 +19,10 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Instant, sleep};
 
 /// The directory of the run is mounted here, where every user can reach it.
-pub const ROOT: &str = "/run/twin";
-pub const POLL: Duration = Duration::from_millis(200);
+pub(super) const ROOT: &str = "/run/twin";
+pub(super) const POLL: Duration = Duration::from_millis(200);
 
-pub struct Programs {
+pub(crate) struct Programs {
     pub server: PathBuf,
     pub is_etcd: bool,
     /// The server of the voters beside a guest.
@@ -31,7 +31,7 @@ pub struct Programs {
     pub host: PathBuf,
 }
 
-pub struct Machine {
+pub(super) struct Machine {
     pub address: usize,
     pub settings: Option<Settings>,
     pub service: Option<Service>,
@@ -40,19 +40,19 @@ pub struct Machine {
 }
 
 /// A server that the operator has started and not stopped. It may have ended by itself.
-pub struct Service {
+pub(super) struct Service {
     pub process: RefCell<Process>,
     pub cluster: ClusterName,
     pub address: usize,
     pub started_in_step: usize,
 }
 
-pub struct RunningApplication {
+pub(super) struct RunningApplication {
     pub application: Rc<Application>,
     pub task: JoinHandle<()>,
 }
 
-pub struct Site {
+pub(super) struct Site {
     pub programs: Programs,
     pub platform: Platform,
     visit: Option<Visit>,
@@ -68,12 +68,12 @@ pub struct Site {
 }
 
 /// Returns the path of a file of a machine.
-pub fn path(machine: usize, name: &str) -> String {
+pub(super) fn path(machine: usize, name: &str) -> String {
     format!("{ROOT}/disks/m{machine}/{name}")
 }
 
 impl Site {
-    pub fn new(programs: Programs, schedule: &Schedule) -> anyhow::Result<Site> {
+    pub(super) fn new(programs: Programs, schedule: &Schedule) -> anyhow::Result<Site> {
         let platform = schedule.platform;
         for machine in 0..MACHINES {
             std::fs::create_dir_all(path(machine, ""))?;
@@ -101,23 +101,23 @@ impl Site {
         })
     }
 
-    pub fn service(&self, machine: usize) -> Option<&Service> {
+    pub(super) fn service(&self, machine: usize) -> Option<&Service> {
         self.machines[machine].service.as_ref()
     }
 
     /// Leaves a guest out, because a learner that runs etcd serves no applications.
-    pub fn switched_on(&self) -> Vec<usize> {
+    pub(super) fn switched_on(&self) -> Vec<usize> {
         (0..MACHINES)
             .filter(|machine| self.service(*machine).is_some() && (self.visit.is_none() || *machine != GUEST))
             .collect()
     }
 
-    pub fn is_running(&self, machine: usize) -> bool {
+    pub(super) fn is_running(&self, machine: usize) -> bool {
         self.service(machine)
             .is_some_and(|service| service.process.borrow_mut().exit_status().is_none())
     }
 
-    pub fn cluster(&self, machine: usize) -> Option<ClusterName> {
+    pub(super) fn cluster(&self, machine: usize) -> Option<ClusterName> {
         let configured = self.machines[machine]
             .settings
             .as_ref()
@@ -127,29 +127,29 @@ impl Site {
             .or(configured)
     }
 
-    pub fn outcome_of(&mut self, cluster: ClusterName) -> &mut ClusterOutcome {
+    pub(super) fn outcome_of(&mut self, cluster: ClusterName) -> &mut ClusterOutcome {
         self.outcome.clusters.entry(cluster).or_default()
     }
 
-    pub fn address(&self, machine: usize) -> usize {
+    pub(super) fn address(&self, machine: usize) -> usize {
         self.service(machine)
             .map_or(self.machines[machine].address, |service| service.address)
     }
 
-    pub fn host(&self, machine: usize) -> String {
+    pub(super) fn host(&self, machine: usize) -> String {
         self.network.address(self.address(machine))
     }
 
-    pub fn peer_url(&self, address: usize) -> String {
+    pub(super) fn peer_url(&self, address: usize) -> String {
         format!("http://{}:2380", self.network.address(address))
     }
 
-    pub async fn client(&self, machine: usize) -> etcd_client::Client {
+    pub(super) async fn client(&self, machine: usize) -> etcd_client::Client {
         protocol::grpc(&self.host(machine)).await
     }
 
     /// Returns a command that runs the program in its next argument on a machine.
-    pub fn command(&self, machine: usize, user: u32) -> Command {
+    pub(super) fn command(&self, machine: usize, user: u32) -> Command {
         let mut command = Command::new("nsenter");
         command
             .env_clear()
@@ -170,7 +170,7 @@ impl Site {
     }
 
     /// Returns the flags that say who a member is, which the server and a restore have in common.
-    pub fn identity(&self, settings: &Settings, token_suffix: &str) -> [String; 3] {
+    pub(super) fn identity(&self, settings: &Settings, token_suffix: &str) -> [String; 3] {
         let peers = settings
             .peers
             .iter()
@@ -183,7 +183,7 @@ impl Site {
     }
 
     /// Returns the flag for the server and for a restore. etcd has one engine, so leaving it out is not among the mistakes.
-    pub fn engine_flag(&self) -> Option<&'static str> {
+    pub(super) fn engine_flag(&self) -> Option<&'static str> {
         (self.platform.uses_fjall && !self.programs.is_etcd).then_some("--storage-backend=fjall")
     }
 
@@ -194,7 +194,7 @@ impl Site {
     }
 
     /// Notes which initial members are there when the operator first waits for a new cluster.
-    pub fn note_await(&mut self, machine: usize) {
+    pub(super) fn note_await(&mut self, machine: usize) {
         let is_stalled = |machine: &&Machine| machine.stalled_until.is_some_and(|end| Instant::now() < end);
         let stalled = self
             .machines
@@ -209,7 +209,7 @@ impl Site {
     }
 
     /// Starts the server unless it runs, as a service manager does.
-    pub async fn start(&mut self, machine: usize, how: &Action) -> anyhow::Result<()> {
+    pub(super) async fn start(&mut self, machine: usize, how: &Action) -> anyhow::Result<()> {
         if self.is_running(machine) {
             return Ok(());
         }
@@ -257,13 +257,13 @@ impl Site {
         Ok(())
     }
 
-    pub async fn stop(&mut self, machine: usize, signal: Signal) {
+    pub(super) async fn stop(&mut self, machine: usize, signal: Signal) {
         self.end_process(machine, signal).await;
         self.machines[machine].service = None;
     }
 
     /// Ends the applications that have only this machine, and then its server. The machine stays switched on.
-    pub async fn end_process(&self, machine: usize, signal: Signal) {
+    pub(super) async fn end_process(&self, machine: usize, signal: Signal) {
         self.end_applications(|application| application.machine == Some(machine));
         self.signal(machine, signal);
         let deadline = Instant::now() + Duration::from_secs(15);
@@ -272,7 +272,7 @@ impl Site {
         }
     }
 
-    pub fn signal(&self, machine: usize, signal: Signal) {
+    pub(super) fn signal(&self, machine: usize, signal: Signal) {
         if let Some(service) = self.service(machine).filter(|_| self.is_running(machine)) {
             service
                 .process
@@ -283,7 +283,7 @@ impl Site {
     }
 
     /// Repeats an attempt until it succeeds, the time is over, or the server has ended.
-    pub async fn retry<T>(
+    pub(super) async fn retry<T>(
         &self,
         machine: usize,
         seconds: u64,
@@ -301,7 +301,7 @@ impl Site {
     }
 
     /// Waits until a member has acknowledged a write.
-    pub async fn write(&self, machine: usize, key: &str, seconds: u64) -> anyhow::Result<()> {
+    pub(super) async fn write(&self, machine: usize, key: &str, seconds: u64) -> anyhow::Result<()> {
         let client = self.client(machine).await;
         self.retry(machine, seconds, async || {
             Ok(client.kv_client().put(key, "", None).await.map(drop)?)
@@ -309,14 +309,14 @@ impl Site {
         .await
     }
 
-    pub async fn await_stalls(&mut self) {
+    pub(super) async fn await_stalls(&mut self) {
         for stall in self.stalls.drain(..) {
             stall.await.expect("a stall ends");
         }
     }
 
     /// Starts the applications of new members and clusters, and gives all the current addresses.
-    pub async fn update_applications(&mut self) {
+    pub(super) async fn update_applications(&mut self) {
         for machine in self.switched_on() {
             let service = self.service(machine).expect("it is switched on");
             let (cluster, step) = (service.cluster, service.started_in_step);
@@ -375,7 +375,7 @@ impl Site {
         self.applications.push(RunningApplication { application, task });
     }
 
-    pub fn end_applications(&self, selects: impl Fn(&Application) -> bool) {
+    pub(super) fn end_applications(&self, selects: impl Fn(&Application) -> bool) {
         for running in self
             .applications
             .iter()
@@ -387,7 +387,7 @@ impl Site {
     }
 
     /// Returns the state of the process, and its last warning or error.
-    pub fn complaint(&self, machine: usize) -> String {
+    pub(super) fn complaint(&self, machine: usize) -> String {
         let log = self
             .service(machine)
             .map(|service| service.process.borrow().log())

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 use tokio::time::sleep;
 
-pub fn begin(site: &mut Site, machine: usize, what: Stall, duration: Duration) {
+pub(super) fn begin(site: &mut Site, machine: usize, what: Stall, duration: Duration) {
     let (network, address) = (site.network.clone(), site.address(machine));
     let cut = |hosts: String| {
         vec![

@@ -3,7 +3,7 @@
 use super::step::{Action, Change, ClusterName, MACHINES, Peer, Settings, Step};
 use support::SplitMix64;
 
-pub struct Draft {
+pub(crate) struct Draft {
     pub random: SplitMix64,
     pub steps: Vec<Step>,
     /// The procedures and mistakes so far, for the reader.
@@ -20,7 +20,7 @@ pub struct Draft {
 }
 
 impl Draft {
-    pub fn new(seed: u64) -> Draft {
+    pub(crate) fn new(seed: u64) -> Draft {
         let peer = |address| Peer {
             name: format!("m{address}"),
             address,
@@ -38,13 +38,13 @@ impl Draft {
         }
     }
 
-    pub fn on(&mut self, machine: usize, actions: &[Action]) {
+    pub(crate) fn on(&mut self, machine: usize, actions: &[Action]) {
         self.steps
             .extend(actions.iter().cloned().map(|action| Step { machine, action }));
     }
 
     /// Adds each action for all machines, before the next action.
-    pub fn on_all(&mut self, machines: &[usize], actions: &[Action]) {
+    pub(crate) fn on_all(&mut self, machines: &[usize], actions: &[Action]) {
         for action in actions {
             for machine in machines {
                 self.on(*machine, std::slice::from_ref(action));
@@ -52,16 +52,16 @@ impl Draft {
         }
     }
 
-    pub fn pause(&mut self, choices: &[u64]) {
+    pub(crate) fn pause(&mut self, choices: &[u64]) {
         let seconds = self.random.pick(choices);
         self.on(0, &[Action::Pause { seconds }]);
     }
 
-    pub fn any_member(&mut self) -> usize {
+    pub(crate) fn any_member(&mut self) -> usize {
         self.random.pick(&self.members)
     }
 
-    pub fn others(&self, machine: usize) -> Vec<usize> {
+    pub(crate) fn others(&self, machine: usize) -> Vec<usize> {
         self.members
             .iter()
             .copied()
@@ -69,15 +69,15 @@ impl Draft {
             .collect()
     }
 
-    pub fn take_spares(&mut self, count: usize) -> Vec<usize> {
+    pub(crate) fn take_spares(&mut self, count: usize) -> Vec<usize> {
         (0..count).map_while(|_| self.spares.pop()).collect()
     }
 
-    pub fn new_cluster_name(&mut self) -> ClusterName {
+    pub(crate) fn new_cluster_name(&mut self) -> ClusterName {
         ClusterName(self.unused_names.next().expect("a schedule has few clusters"))
     }
 
-    pub fn settings(&self, cluster: ClusterName, machine: usize, members: &[usize]) -> Settings {
+    pub(crate) fn settings(&self, cluster: ClusterName, machine: usize, members: &[usize]) -> Settings {
         Settings {
             cluster,
             name: self.peers[machine].name.clone(),
@@ -87,7 +87,7 @@ impl Draft {
     }
 
     /// Writes the settings of a new cluster on its machines.
-    pub fn configure(&mut self, cluster: ClusterName, members: &[usize]) {
+    pub(crate) fn configure(&mut self, cluster: ClusterName, members: &[usize]) {
         for machine in members {
             self.on(
                 *machine,
@@ -97,14 +97,14 @@ impl Draft {
     }
 
     /// Changes the member of a machine, through another member if there is one.
-    pub fn change(&mut self, change: Change, machine: usize) {
+    pub(crate) fn change(&mut self, change: Change, machine: usize) {
         let endpoint = self.others(machine).first().copied().unwrap_or(machine);
         let address = self.peers[machine].address;
         self.on(endpoint, &[Action::Member { change, address }]);
     }
 
     /// Announces a member, and then sets up its machine. kubeadm and Talos add a learner first; kubespray adds a voter.
-    pub fn join(&mut self, machine: usize) {
+    pub(crate) fn join(&mut self, machine: usize) {
         let is_learner = self.random.percent(60);
         self.change(
             if is_learner {
@@ -137,7 +137,7 @@ impl Draft {
     }
 
     /// Notes that machines no longer belong to the cluster. They keep their data and settings.
-    pub fn release(&mut self, machines: &[usize]) {
+    pub(crate) fn release(&mut self, machines: &[usize]) {
         self.members.retain(|member| !machines.contains(member));
         self.spares.extend(machines);
     }

@@ -6,7 +6,7 @@ use super::step::{Audit, Change, Settings, Stall as Kind};
 use super::{Platform, Schedule};
 
 /// The machine of the guest.
-pub const GUEST: usize = 3;
+pub(crate) const GUEST: usize = 3;
 
 /// Flags of the voters. The run translates those of etcd 3.5 for later versions.
 const FLAGS: [&[&str]; 6] = [
@@ -25,13 +25,13 @@ const FLAGS: [&[&str]; 6] = [
 ];
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Visit {
+pub(crate) struct Visit {
     pub voter_flags: Vec<&'static str>,
     /// A quota that the data outgrows, as a large cluster outgrows the default.
     pub has_small_quota: bool,
 }
 
-pub fn draw(seed: u64) -> Schedule {
+pub(crate) fn draw(seed: u64) -> Schedule {
     let mut draft = Draft::new(seed);
     let voters = draft.take_spares(GUEST);
     draft.members = voters.clone();

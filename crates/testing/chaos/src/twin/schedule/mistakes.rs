@@ -24,7 +24,7 @@ fn another(draft: &mut Draft, machines: &[usize], machine: usize) -> usize {
 }
 
 /// Gets one step wrong. `machines` are those that the operator can confuse.
-pub fn make_mistake(draft: &mut Draft, machines: &[usize]) {
+pub(super) fn make_mistake(draft: &mut Draft, machines: &[usize]) {
     let kind = draft.random.below(5);
     let fits = |action: &Action| match kind {
         4 => matches!(action, Action::Start | Action::Restore { .. }),
@@ -67,7 +67,7 @@ pub fn make_mistake(draft: &mut Draft, machines: &[usize]) {
 }
 
 /// Switches on some of the machines that were used and are free now.
-pub fn boot_old_machines(draft: &mut Draft, used: &[usize]) {
+pub(super) fn boot_old_machines(draft: &mut Draft, used: &[usize]) {
     for machine in used {
         if draft.spares.contains(machine) && draft.random.percent(60) {
             draft.story.push(format!("(m{machine} is switched on)"));
@@ -77,7 +77,7 @@ pub fn boot_old_machines(draft: &mut Draft, used: &[usize]) {
 }
 
 /// Stalls the disk or the links of a machine, at any time or when it starts.
-pub fn stall(draft: &mut Draft, machines: &[usize], is_disk: bool) {
+pub(super) fn stall(draft: &mut Draft, machines: &[usize], is_disk: bool) {
     let start =
         position(draft, Action::is_start).filter(|_| draft.random.percent(if is_disk { 25 } else { 60 }));
     let at = start.unwrap_or_else(|| 1 + draft.random.below(draft.steps.len() as u64) as usize);
@@ -101,7 +101,7 @@ pub fn stall(draft: &mut Draft, machines: &[usize], is_disk: bool) {
 }
 
 /// Slows a machine down for 1 to 30 seconds after the last step, when clients of all kinds have settled.
-pub fn delay(draft: &mut Draft) {
+pub(super) fn delay(draft: &mut Draft) {
     let (machine, members) = (draft.any_member(), draft.members.clone());
     let kinds = [
         Stall::Disk,

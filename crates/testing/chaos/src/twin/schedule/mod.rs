@@ -1,19 +1,19 @@
 //! Draws a schedule from a seed, without I/O. It does not depend on what a server does.
 
 mod draft;
-pub mod guests;
+pub(super) mod guests;
 mod mistakes;
 mod procedures;
-pub mod step;
+pub(super) mod step;
 
 use clap::ValueEnum;
 use draft::Draft;
-pub use procedures::Procedure;
+pub(super) use procedures::Procedure;
 use std::collections::BTreeSet;
 use step::{Action, Step};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum Ingredient {
+pub(crate) enum Ingredient {
     /// Restores, changes of members and addresses, restarts and copies
     Procedures,
     /// Wrong steps, old machines that return, and an unrelated cluster nearby
@@ -30,7 +30,7 @@ pub enum Ingredient {
 
 /// Properties of all machines.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Platform {
+pub(crate) struct Platform {
     /// The user of the service. The operator is root.
     pub user: u32,
     pub has_links: bool,
@@ -38,7 +38,7 @@ pub struct Platform {
 }
 
 #[derive(PartialEq, Eq, Debug)]
-pub struct Schedule {
+pub(crate) struct Schedule {
     pub story: String,
     pub platform: Platform,
     /// Present if only one guest runs the server of the twin.
@@ -50,7 +50,7 @@ pub struct Schedule {
 
 impl Schedule {
     /// Draws the procedures from `only`, unless that is empty.
-    pub fn draw(seed: u64, ingredients: &[Ingredient], only: &[Procedure]) -> Schedule {
+    pub(crate) fn draw(seed: u64, ingredients: &[Ingredient], only: &[Procedure]) -> Schedule {
         let has = |ingredient| ingredients.contains(&ingredient);
         let mut draft = Draft::new(seed);
         draft.makes_mistakes = has(Ingredient::Mistakes) && draft.random.percent(80);

@@ -6,7 +6,7 @@ use super::step::{Action, Change, ClusterName};
 use rustix::process::Signal;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
-pub enum Procedure {
+pub(crate) enum Procedure {
     /// Restore one snapshot on all members, at once or in turn
     RestoreAll,
     /// Restore a snapshot as a cluster of one, and add the others
@@ -39,14 +39,14 @@ pub enum Procedure {
 }
 
 impl Procedure {
-    pub fn concerns_hosts(self) -> bool {
+    pub(crate) fn concerns_hosts(self) -> bool {
         matches!(
             self,
             Procedure::FileBackup | Procedure::OfflineDefrag | Procedure::RotateLogs
         )
     }
 
-    pub fn is_possible(self, draft: &Draft) -> bool {
+    pub(crate) fn is_possible(self, draft: &Draft) -> bool {
         use Procedure::*;
         match self {
             Shrink => draft.members.len() > 1,
@@ -57,7 +57,7 @@ impl Procedure {
     }
 
     /// Adds the steps. With `has_bulk`, clients write much while files are copied.
-    pub fn write(self, draft: &mut Draft, has_bulk: bool) {
+    pub(crate) fn write(self, draft: &mut Draft, has_bulk: bool) {
         let machine = draft.any_member();
         let bulk = Write {
             megabytes: if has_bulk {

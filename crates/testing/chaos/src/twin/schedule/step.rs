@@ -3,15 +3,15 @@
 use std::fmt;
 
 /// Number of machines, and of addresses. Machine `n` begins at address `n`.
-pub const MACHINES: usize = 9;
+pub(crate) const MACHINES: usize = 9;
 
 /// The cluster that the operator means a machine to be part of. Each has its own token and its own clients.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize, serde::Deserialize)]
-pub struct ClusterName(pub char);
+pub(crate) struct ClusterName(pub char);
 
 /// Entry of `--initial-cluster`.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Peer {
+pub(crate) struct Peer {
     pub name: String,
     pub address: usize,
 }
@@ -24,7 +24,7 @@ impl fmt::Debug for Peer {
 
 /// The configuration file of a machine. Its own URLs follow its address.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Settings {
+pub(crate) struct Settings {
     pub cluster: ClusterName,
     pub name: String,
     pub peers: Vec<Peer>,
@@ -33,7 +33,7 @@ pub struct Settings {
 
 /// Change of the member with a peer address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Change {
+pub(crate) enum Change {
     Add,
     AddLearner,
     /// Adds a guest as a learner only if it runs etcd. A replica adds itself.
@@ -45,7 +45,7 @@ pub enum Change {
 
 /// A property of a member that the operator checks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Audit {
+pub(crate) enum Audit {
     /// It gets a new write.
     CaughtUp,
     NoAlarm,
@@ -56,7 +56,7 @@ pub enum Audit {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Stall {
+pub(crate) enum Stall {
     Disk,
     /// No packet of a peer arrives or leaves.
     AllLinks,
@@ -70,7 +70,7 @@ pub enum Stall {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Action {
+pub(crate) enum Action {
     Configure(Settings),
     /// Takes effect at the next start.
     SetAddress(usize),
@@ -134,7 +134,7 @@ pub enum Action {
 
 impl Action {
     /// Returns whether an operator does this, and can therefore get it wrong.
-    pub fn is_manual(&self) -> bool {
+    pub(crate) fn is_manual(&self) -> bool {
         use Action::*;
         !matches!(
             self,
@@ -149,7 +149,7 @@ impl Action {
         )
     }
 
-    pub fn is_start(&self) -> bool {
+    pub(crate) fn is_start(&self) -> bool {
         matches!(
             self,
             Action::Start | Action::StartForced | Action::StartWithDefaults
@@ -158,7 +158,7 @@ impl Action {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Step {
+pub(crate) struct Step {
     pub machine: usize,
     pub action: Action,
 }

@@ -8,7 +8,7 @@ use x509::{Hash, PrivateKey, Scheme};
 const P256: &[u8] = b"\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07";
 
 /// Encodes a DER value.
-pub fn value(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+pub(super) fn value(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     let header = match u16::try_from(content.len()).expect("a short value").to_be_bytes() {
         [0, low @ ..0x80] => vec![tag, low],
@@ -18,11 +18,11 @@ pub fn value(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     [header, content].concat()
 }
 
-pub fn sequence(parts: &[&[u8]]) -> Vec<u8> {
+pub(super) fn sequence(parts: &[&[u8]]) -> Vec<u8> {
     value(0x30, parts)
 }
 
-pub fn pem(label: &str, der: &[u8]) -> String {
+pub(super) fn pem(label: &str, der: &[u8]) -> String {
     let text = base64::engine::general_purpose::STANDARD.encode(der);
     let lines: Vec<_> = text.as_bytes().chunks(64).map(String::from_utf8_lossy).collect();
     format!(
@@ -33,7 +33,7 @@ pub fn pem(label: &str, der: &[u8]) -> String {
 
 /// A key pair.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Key {
+pub(super) enum Key {
     /// On P-256, with a secret that repeats this byte.
     P256(u8),
     /// A private and a public key in PEM, because generating RSA keys takes seconds.
@@ -42,14 +42,14 @@ pub enum Key {
 
 impl Key {
     /// Returns the PEM label of the private key.
-    pub fn label(self) -> String {
+    pub(super) fn label(self) -> String {
         match self {
             Key::P256(_) => "EC PRIVATE KEY".to_owned(),
             Key::File(text) => x509::pem::parse(text.as_bytes()).blocks.remove(0).label,
         }
     }
 
-    pub fn private(self) -> Vec<u8> {
+    pub(super) fn private(self) -> Vec<u8> {
         match self {
             Key::P256(byte) => {
                 // Release 5c7bd85 needs the public key here.
@@ -118,7 +118,7 @@ fn p256_key(byte: u8) -> p256::ecdsa::SigningKey {
 
 /// The content of a certificate.
 #[derive(Clone, PartialEq)]
-pub struct Template {
+pub(super) struct Template {
     /// The common name, with its string type.
     pub name: Vec<u8>,
     pub key: Key,
@@ -133,7 +133,7 @@ pub struct Template {
 }
 
 impl Template {
-    pub fn new(name: &str, key: u8) -> Template {
+    pub(super) fn new(name: &str, key: u8) -> Template {
         Template {
             name: value(0x0c, &[name.as_bytes()]),
             key: Key::P256(key),
@@ -146,12 +146,12 @@ impl Template {
     }
 
     /// Adds or replaces an extension.
-    pub fn set(&mut self, id: u8, is_critical: bool, content: Vec<u8>) {
+    pub(super) fn set(&mut self, id: u8, is_critical: bool, content: Vec<u8>) {
         self.remove(id);
         self.extensions.push((id, is_critical, content));
     }
 
-    pub fn remove(&mut self, id: u8) {
+    pub(super) fn remove(&mut self, id: u8) {
         self.extensions.retain(|(other, ..)| *other != id);
     }
 
@@ -159,7 +159,7 @@ impl Template {
         sequence(&[&value(0x31, &[&sequence(&[b"\x06\x03\x55\x04\x03", &self.name])])])
     }
 
-    pub fn signed_by(&self, issuer: &Template) -> Vec<u8> {
+    pub(super) fn signed_by(&self, issuer: &Template) -> Vec<u8> {
         let extensions = self.extensions.iter().flat_map(|(id, is_critical, content)| {
             let flag: &[u8] = if *is_critical { b"\x01\x01\xff" } else { b"" };
             sequence(&[&[6, 3, 0x55, 0x1d, *id], flag, &value(4, &[content])])

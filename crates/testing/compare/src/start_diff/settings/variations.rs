@@ -18,7 +18,7 @@ const PORT: Expect = Refused(ALL, "no client can connect to a port above 65535")
 type Table = &'static [(&'static str, Expect)];
 
 /// Values of flags and variables.
-pub const VALUES: Table = &[
+pub(super) const VALUES: Table = &[
     ("max-txn-ops=0x10|quota-backend-bytes=8_589_934_592", Works),
     ("max-txn-ops=010|max-request-bytes=0b100000000000", Works),
     ("max-txn-ops=0o17|quota-backend-bytes=+100000000", Works),
@@ -103,7 +103,7 @@ pub const VALUES: Table = &[
 ];
 
 /// URLs, in every medium.
-pub const URLS: Table = &[
+pub(super) const URLS: Table = &[
     (
         "listen-client-urls=http://0.0.0.0:{client}|listen-peer-urls=http://0.0.0.0:{peer}",
         Works,
@@ -181,7 +181,7 @@ pub const URLS: Table = &[
 ];
 
 /// Further arguments, separated by spaces.
-pub const ARGUMENTS: Table = &[
+pub(super) const ARGUMENTS: Table = &[
     ("-max-txn-ops 7 --max-txn-ops=9 --", Works),
     ("-v=2 --force --config= -initial-cluster-token --name", Works),
     ("--listen-client-urls= --advertise-client-urls=", Works),
@@ -199,7 +199,7 @@ pub const ARGUMENTS: Table = &[
 ];
 
 /// Variables beside the flags.
-pub const VARIABLES: Table = &[
+pub(super) const VARIABLES: Table = &[
     ("ETCD_CA_FILE=a", SECURITY),
     ("ETCD_max_txn_ops=7|ETCD_MAX-TXN-OPS=8|etcd_MAX_TXN_OPS=9", Works),
     (
@@ -214,7 +214,7 @@ pub const VARIABLES: Table = &[
 ];
 
 /// Lines of a configuration file.
-pub const YAML: Table = &[
+pub(super) const YAML: Table = &[
     (
         "enable-grpc-gateway: off\npre-vote: Y\nstrict-reconfig-check: NO",
         Works,
@@ -294,9 +294,9 @@ pub const YAML: Table = &[
 ];
 
 /// The name of a way to save a file, and the function that does it.
-pub type Form = (&'static str, fn(&str) -> Vec<u8>);
+pub(super) type Form = (&'static str, fn(&str) -> Vec<u8>);
 
-pub const FILE_FORMS: &[(Form, Expect)] = &[
+pub(super) const FILE_FORMS: &[(Form, Expect)] = &[
     (
         ("byte order mark", |text| format!("\u{feff}{text}").into()),
         Works,

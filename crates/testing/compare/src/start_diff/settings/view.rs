@@ -8,17 +8,17 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 
 /// Facts about a member, such as `max-txn-ops 128`.
-pub type View = Vec<String>;
+pub(super) type View = Vec<String>;
 
 /// The ports that an input may use.
 #[derive(Clone, Copy)]
-pub struct Ports {
+pub(super) struct Ports {
     pub client: u16,
     pub peer: u16,
     pub other: u16,
 }
 
-pub fn is_healthy(ports: Ports) -> bool {
+pub(super) fn is_healthy(ports: Ports) -> bool {
     call(ports, "localhost", "/health", None).is_some()
 }
 
@@ -51,7 +51,7 @@ fn call(ports: Ports, host: &str, path: &str, body: Option<Value>) -> Option<Str
 }
 
 /// Asks a running member. Returns `None` if it does not even serve its metrics.
-pub fn of_clients(ports: Ports, dir: &Path) -> Option<View> {
+pub(super) fn of_clients(ports: Ports, dir: &Path) -> Option<View> {
     let post = |path: &str, body| call(ports, "localhost", &format!("/v3/{path}"), Some(body));
     let mut view = View::new();
     if let Some(list) = post("cluster/member/list", json!({})) {
@@ -100,7 +100,7 @@ pub fn of_clients(ports: Ports, dir: &Path) -> Option<View> {
 }
 
 /// Describes the directories and logs that a member has left.
-pub fn of_files(dir: &Path) -> View {
+pub(super) fn of_files(dir: &Path) -> View {
     let entries = std::fs::read_dir(dir).expect("a directory").flatten();
     let mut view: View = entries
         .filter_map(|entry| {

@@ -28,7 +28,7 @@ pub(super) struct Head {
 }
 
 impl Head {
-    pub fn read(link: &mut Link) -> Result<Head, String> {
+    pub(super) fn read(link: &mut Link) -> Result<Head, String> {
         let status = link.read_line()?.split(' ').nth(1).unwrap_or_default().to_owned();
         let mut headers = Vec::new();
         while let Some((name, value)) = link.read_line()?.split_once(':') {
@@ -37,7 +37,7 @@ impl Head {
         Ok(Head { status, headers })
     }
 
-    pub fn get(&self, name: &str) -> Option<&str> {
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
         let found = self
             .headers
             .iter()
@@ -90,7 +90,7 @@ pub(super) fn content(json: &[u8]) -> Outcome {
 }
 
 impl Http1 {
-    pub fn post(target: &str, body: &str) -> Http1 {
+    pub(super) fn post(target: &str, body: &str) -> Http1 {
         Http1 {
             method: "POST",
             target: target.into(),
@@ -105,14 +105,14 @@ impl Http1 {
         }
     }
 
-    pub fn get(target: &str) -> Http1 {
+    pub(super) fn get(target: &str) -> Http1 {
         Http1 {
             method: "GET",
             ..Http1::post(target, "")
         }
     }
 
-    pub fn add(&mut self, header: impl Into<String>) {
+    pub(super) fn add(&mut self, header: impl Into<String>) {
         self.headers.push(header.into());
     }
 
@@ -139,7 +139,7 @@ impl Http1 {
     }
 
     /// Sends the whole request before it reads the response, as most clients do.
-    pub fn begin(&self, link: &mut Link) -> Result<Head, String> {
+    pub(super) fn begin(&self, link: &mut Link) -> Result<Head, String> {
         link.secure("http/1.1");
         let [head, body] = self.encode();
         link.write(head.as_bytes())?;
@@ -154,7 +154,7 @@ impl Http1 {
     }
 
     /// Returns the content of a JSON response, and of a page only the status. Follows a redirection.
-    pub fn send(&self, link: &mut Link) -> Outcome {
+    pub(super) fn send(&self, link: &mut Link) -> Outcome {
         let head = self.begin(link)?;
         let body = if self.method == "HEAD" {
             Vec::new()

@@ -32,7 +32,7 @@ pub(super) struct Link {
 
 impl Link {
     /// Connects without a handshake. Writes will have at most `piece` bytes.
-    pub fn open(servers: &Servers, route: Route, piece: usize) -> Link {
+    pub(super) fn open(servers: &Servers, route: Route, piece: usize) -> Link {
         let socket = with_timeout(TcpStream::connect(servers.address(route)).expect("the server listens"));
         socket.set_nodelay(true).expect("an option");
         Link {
@@ -43,12 +43,12 @@ impl Link {
         }
     }
 
-    pub fn is_proxy(&self) -> bool {
+    pub(super) fn is_proxy(&self) -> bool {
         matches!(self.route, Route::Proxy | Route::ProxyTls)
     }
 
     /// Begins TLS with an application protocol, if the route needs it and it has not begun.
-    pub fn secure(&mut self, protocol: &str) {
+    pub(super) fn secure(&mut self, protocol: &str) {
         if self.tls.is_some() || matches!(self.route, Route::Member | Route::Proxy) {
             return;
         }
@@ -69,7 +69,7 @@ impl Link {
         self.tls.as_deref_mut().unwrap_or(&mut self.socket)
     }
 
-    pub fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
+    pub(super) fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
         // A few hundred writes show whatever more of them would.
         for piece in bytes.chunks(self.piece.max(bytes.len() / 300)) {
             self.stream().write_all(piece).map_err(failure)?;
@@ -78,18 +78,18 @@ impl Link {
     }
 
     /// Closes the sending side of the socket.
-    pub fn half_close(&mut self) -> Result<(), String> {
+    pub(super) fn half_close(&mut self) -> Result<(), String> {
         self.socket.shutdown(Shutdown::Write).map_err(failure)
     }
 
-    pub fn read(&mut self, len: usize) -> Result<Vec<u8>, String> {
+    pub(super) fn read(&mut self, len: usize) -> Result<Vec<u8>, String> {
         let mut bytes = vec![0; len];
         self.stream().read_exact(&mut bytes).map_err(failure)?;
         Ok(bytes)
     }
 
     /// Reads a number in network order.
-    pub fn read_number(&mut self, len: usize) -> Result<usize, String> {
+    pub(super) fn read_number(&mut self, len: usize) -> Result<usize, String> {
         Ok(self
             .read(len)?
             .iter()
@@ -97,7 +97,7 @@ impl Link {
     }
 
     /// Reads a line, and returns it without its end.
-    pub fn read_line(&mut self) -> Result<String, String> {
+    pub(super) fn read_line(&mut self) -> Result<String, String> {
         let mut line = Vec::new();
         while !line.ends_with(b"\n") {
             line.extend(self.read(1)?);

@@ -3,11 +3,11 @@
 use super::link::{Link, Route};
 
 /// The content of a successful response, or the reason why there is none.
-pub type Outcome = Result<String, String>;
+pub(super) type Outcome = Result<String, String>;
 
 /// Expected result of a variation. The texts are those with which the manual describes a difference.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Expect {
+pub(super) enum Expect {
     /// Both succeed with the same content, also in combination with other variations.
     Works,
     /// The same, but the variation replaces the request or depends on its details.
@@ -25,10 +25,10 @@ pub enum Expect {
 }
 
 /// Name, expected result, and change of the plain request.
-pub type Variation<R> = (&'static str, Expect, fn(&mut R));
+pub(super) type Variation<R> = (&'static str, Expect, fn(&mut R));
 
 /// A request of one protocol.
-pub trait Request: Default + Send + Sync + 'static {
+pub(super) trait Request: Default + Send + Sync + 'static {
     const NAME: &str;
     const VARIATIONS: &[Variation<Self>];
     const ROUTES: &[Route];
@@ -39,6 +39,6 @@ pub trait Request: Default + Send + Sync + 'static {
 
 /// Lets time pass on an idle connection.
 #[expect(clippy::disallowed_methods, reason = "the pause is the input")]
-pub fn pause(seconds: u64) {
+pub(super) fn pause(seconds: u64) {
     std::thread::sleep(std::time::Duration::from_secs(seconds));
 }

@@ -7,13 +7,13 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, Stdio};
 
 /// A running `quoratectl console`, which ends when dropped.
-pub struct LocalConsole {
+pub(crate) struct LocalConsole {
     process: Child,
     pub url: String,
 }
 
 impl LocalConsole {
-    pub fn start(endpoints: &[String], flags: &[&str]) -> LocalConsole {
+    pub(crate) fn start(endpoints: &[String], flags: &[&str]) -> LocalConsole {
         let mut command = quoratectl(endpoints).command(flags);
         command.args(["console", "--command-timeout=30s", "--dial-timeout=30s"]);
         let mut process = command.stdout(Stdio::piped()).spawn().unwrap();

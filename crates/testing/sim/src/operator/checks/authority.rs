@@ -15,7 +15,7 @@ const LOST_SERVICE_MAX: Nanos = 30 * SECOND;
 
 /// The acts of the operator, and the state of the clusters at that time.
 #[derive(Default)]
-pub struct Acts {
+pub(crate) struct Acts {
     /// The foundings of which a member was forced or promoted at its own address.
     pub forced: BTreeSet<u128>,
     /// The times at which restored members began to serve.

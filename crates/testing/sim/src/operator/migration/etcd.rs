@@ -22,7 +22,7 @@ const STATE: i64 = 3;
 const CRC: i64 = 4;
 const SNAPSHOT: i64 = 5;
 
-pub type Outcome<T = ()> = Result<T, Box<dyn Error>>;
+pub(crate) type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
 #[derive(Clone, PartialEq, Message)]
 struct Record {
@@ -58,7 +58,7 @@ struct Snapshot {
 
 /// Reason why etcd does not start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Refusal {
+pub(crate) enum Refusal {
     /// It cannot write the file with which it tests `member/snap`.
     NotWritable,
     InvalidDatabase,
@@ -68,7 +68,7 @@ pub enum Refusal {
 }
 
 /// An applied state, as etcd saves it.
-pub struct State<'a> {
+pub(crate) struct State<'a> {
     pub view: &'a mvcc::View,
     pub cluster: &'a Cluster,
     pub applied: (LogIndex, Term),
@@ -76,7 +76,7 @@ pub struct State<'a> {
 
 /// A running etcd. Dropping it is a kill.
 #[derive(Default)]
-pub struct Etcd {
+pub(crate) struct Etcd {
     /// The directory `member/snap`.
     snap: PathBuf,
     /// The last segment, and its records.
@@ -92,7 +92,7 @@ pub struct Etcd {
 }
 
 impl Etcd {
-    pub fn start(volume: &Volume) -> Result<Etcd, Refusal> {
+    pub(crate) fn start(volume: &Volume) -> Result<Etcd, Refusal> {
         let mut etcd = Etcd {
             snap: volume.dir.join("member/snap"),
             ..Etcd::default()
@@ -160,13 +160,13 @@ impl Etcd {
         self.entries.insert(entry.index, entry);
     }
 
-    pub fn last_index(&self) -> u64 {
+    pub(crate) fn last_index(&self) -> u64 {
         let last = self.entries.keys().next_back();
         last.map_or(0, |index| *index).max(self.snapshot)
     }
 
     /// Appends the committed entries that it lacks, as a follower does.
-    pub fn append(&mut self, committed: &[wal::Entry]) -> Outcome {
+    pub(crate) fn append(&mut self, committed: &[wal::Entry]) -> Outcome {
         let known = self.state.commit;
         for entry in committed.iter().filter(|entry| entry.index > known) {
             if self
@@ -187,7 +187,7 @@ impl Etcd {
         Ok(())
     }
 
-    pub fn commit(&mut self, term: u64, commit: u64) -> Outcome {
+    pub(crate) fn commit(&mut self, term: u64, commit: u64) -> Outcome {
         let vote = if term == self.state.term {
             self.state.vote
         } else {
@@ -197,12 +197,12 @@ impl Etcd {
         self.push(STATE, self.state.encode())
     }
 
-    pub fn save_database(&self, state: &State<'_>) -> Outcome {
+    pub(crate) fn save_database(&self, state: &State<'_>) -> Outcome {
         write_database(state, &self.snap.join("db"))
     }
 
     /// Saves the database of a leader's snapshot, without installing it.
-    pub fn receive_database(&self, state: &State<'_>) -> Outcome {
+    pub(crate) fn receive_database(&self, state: &State<'_>) -> Outcome {
         write_database(state, &self.received(state.applied.0.0))
     }
 
@@ -211,7 +211,7 @@ impl Etcd {
     }
 
     /// Writes a `.snap` file and its record. The snapshot counts once its index is committed.
-    pub fn save_snapshot(&mut self, state: &State<'_>) -> Outcome {
+    pub(crate) fn save_snapshot(&mut self, state: &State<'_>) -> Outcome {
         let (cluster, (index, term)) = (state.cluster, state.applied);
         let configuration = Configuration {
             voters: cluster.voters().map(|member| member.id.0).collect(),
@@ -274,7 +274,7 @@ fn source<'a>(state: &State<'a>, configuration: &'a [u8]) -> snapshot::Source<'a
 }
 
 /// Writes a database whose row `confState` is that of a cluster before a restore, because etcd does not maintain it.
-pub fn write_database(state: &State<'_>, path: &Path) -> Outcome {
+pub(crate) fn write_database(state: &State<'_>, path: &Path) -> Outcome {
     let outdated = Configuration {
         voters: vec![1],
         ..Configuration::default()

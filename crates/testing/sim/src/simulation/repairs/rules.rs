@@ -19,14 +19,14 @@ const IN_TRANSIT: &str = "in transit";
 
 /// The way in which a store arrives for a repair.
 #[derive(Clone)]
-pub enum Delivery {
+pub(crate) enum Delivery {
     Intact,
     Damaged,
     Outdated(PathBuf),
 }
 
 impl Delivery {
-    pub fn copy(&self, store: &Path, to: &Path) -> std::io::Result<()> {
+    pub(crate) fn copy(&self, store: &Path, to: &Path) -> std::io::Result<()> {
         if store.join(ROTTEN).exists() {
             fs::write(to.with_file_name("..").join(ARRIVED), "")?;
         }
@@ -45,7 +45,7 @@ fn store_id(store: &Path) -> Option<String> {
 }
 
 impl Simulation {
-    pub fn keep_old_store(&mut self, host: usize) -> Result<(), Violation> {
+    pub(crate) fn keep_old_store(&mut self, host: usize) -> Result<(), Violation> {
         if self.hosts[host].serving().is_some() {
             let (path, history) = (self.new_path(), self.history_of(host));
             self.hosts[host]
@@ -58,7 +58,7 @@ impl Simulation {
         Ok(())
     }
 
-    pub fn delivery(&mut self, source: usize, request: &Request) -> Delivery {
+    pub(crate) fn delivery(&mut self, source: usize, request: &Request) -> Delivery {
         let history = self.history_of(source);
         let old = self.histories.all[history].old_store.clone();
         // Only the source can tell whether a store has a new entry.
@@ -71,7 +71,7 @@ impl Simulation {
     }
 
     /// Remembers the state of a stopped member for the checks of its repair.
-    pub fn note_damage(&mut self, host: usize, is_log_damaged: bool) -> Result<(), Violation> {
+    pub(crate) fn note_damage(&mut self, host: usize, is_log_damaged: bool) -> Result<(), Violation> {
         let history = self.history_of(host);
         let nodes = self
             .hosts_of(history)
@@ -92,7 +92,7 @@ impl Simulation {
     }
 
     /// Checks that a repair has not discarded the member's own store.
-    pub fn check_store_is_kept(&self, host: usize) -> Result<(), Violation> {
+    pub(crate) fn check_store_is_kept(&self, host: usize) -> Result<(), Violation> {
         let volume = &self.hosts[host].volume;
         let Some(before) = &volume.before_repair else {
             return Ok(());
@@ -106,7 +106,7 @@ impl Simulation {
 
     /// Checks a directory on which a node is about to start. Returns the state before a damage of the log that no repair
     /// has followed.
-    pub fn check_repair(&mut self, host: usize) -> Result<Option<BeforeRepair>, Violation> {
+    pub(crate) fn check_repair(&mut self, host: usize) -> Result<Option<BeforeRepair>, Violation> {
         self.check_store_is_kept(host)?;
         let volume = &mut self.hosts[host].volume;
         let Some(before) = volume.before_repair.take() else {

@@ -5,10 +5,10 @@ mod random;
 
 use test_support::linearizability::{Call, Operation, Response, Verdict, check};
 
-pub const STEPS: u64 = 1_000_000;
+pub(crate) const STEPS: u64 = 1_000_000;
 
 /// Returns an operation with a response.
-pub fn op(client: u64, began: u64, ended: u64, call: Call, response: Response) -> Operation {
+pub(crate) fn op(client: u64, began: u64, ended: u64, call: Call, response: Response) -> Operation {
     Operation {
         client,
         key: "k".to_owned(),
@@ -19,7 +19,7 @@ pub fn op(client: u64, began: u64, ended: u64, call: Call, response: Response) -
 }
 
 /// Returns an operation with an unknown outcome.
-pub fn lost(client: u64, began: u64, call: Call) -> Operation {
+pub(crate) fn lost(client: u64, began: u64, call: Call) -> Operation {
     Operation {
         client,
         key: "k".to_owned(),
@@ -29,7 +29,7 @@ pub fn lost(client: u64, began: u64, call: Call) -> Operation {
     }
 }
 
-pub fn is_good(history: &[Operation]) -> bool {
+pub(crate) fn is_good(history: &[Operation]) -> bool {
     match check(history, STEPS) {
         Verdict::Linearizable => true,
         Verdict::Violation { .. } => false,
