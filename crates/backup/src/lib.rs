@@ -14,6 +14,9 @@
 //! | `upload` | runs the operations of that machine |
 //! | `destination` | requests to a directory or to cloud storage |
 //! | `reader` | reads objects for a restore |
+//! | `restore` | selects and replays a point in time |
+//! | `source` | connects a node to the uploader |
+//! | `bootstrap` | creates a cluster from its backup when the members start |
 //!
 //! Does not know the meaning of an entry, nor how a snapshot is made.
 //!

@@ -10,7 +10,7 @@
 //! other members, every 10 s ─────┘                 └─▶ `member/events`, `member/authors`
 //! ```
 //!
-//! This crate has the clocks and the I/O. The module `monitor::recent` keeps the past in bounded memory, and `console` turns the
+//! This crate has the clocks and the I/O. Its module `recent` keeps the past in bounded memory, and `console` turns the
 //! reports of all members into problems and advice.
 //!
 //! # Events

@@ -1,4 +1,5 @@
-//! Network code that several crates share. The callers open the sockets, because each has its own rules for TLS.
+//! Network code that several crates share: accepting connections, HTTP/1 requests, and TLS configurations. The callers
+//! open the sockets, because each has its own rules for TLS.
 
 mod accept;
 pub mod http1;

@@ -1,7 +1,7 @@
 //! One member of the cluster: the raft engine, the state machine and the watch hub behind one [`Handle`].
 //!
-//! The crates below this one know one thing each: `raft_engine` orders bytes, `apply` turns them into changes, `watch`
-//! delivers events. The node connects them, and adds everything that needs a clock. It knows neither gRPC nor sockets:
+//! The crates below this one know one thing each: `raft_engine` orders bytes, `state_machine` turns them into changes,
+//! `watch` delivers events. The node connects them, and adds everything that needs a clock. It knows neither gRPC nor sockets:
 //! other members are reached through the [`Peers`] and the transport in [`Resources`], and time comes from an
 //! [`Environment`]. The simulator can therefore run the same node ([`SingleThreadedNode`]).
 //!

@@ -1,4 +1,5 @@
-//! The proxy of `quorate grpc-proxy`: serves many clients with few requests and watches at the cluster.
+//! The proxy of `quorate grpc-proxy`: serves many clients with few requests and watches at the cluster. [`commands`]
+//! starts it, and has the TCP proxy of `quorate gateway`.
 //!
 //! Two state machines without I/O contain the decisions: [`WatchHub`] joins the watches of clients, and [`RangeCache`] keeps
 //! the responses to serializable reads. The other modules connect them with the network. Keep-alives follow the

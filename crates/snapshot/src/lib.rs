@@ -1,6 +1,6 @@
-//! Backups in etcd's format: the whole state at one point in time, as the bbolt database that an etcd with the same
-//! contents would have. etcd and its tools can read them. The crate knows the stored rows of all other crates, but not
-//! how they are created, nor the network.
+//! Snapshots in etcd's format: the whole state at one point in time, as the bbolt database that an etcd with the same
+//! contents would have. etcd and its tools can read them. The crates that own our rows convert them, and this one knows
+//! nothing of the network.
 //!
 //! A backup is written sequentially, with memory for a few pages. Its first pages refer to later ones, so the store is
 //! read twice; this needs neither a temporary file nor memory for the whole backup. The reader validates everything,

@@ -3,7 +3,10 @@
 //! before a command is proposed ([`validate`], [`quota`]).
 //!
 //! Deterministic: the result of a command depends only on the state and the command. Uses neither raft nor clocks, and
-//! does no I/O except reading the store and writing its batch.
+//! applying a command does no I/O except reading the store and writing its batch.
+//!
+//! [`auth`] has the users, roles and tokens, [`membership`] the member list, and [`lineage`] the evidence that shows whether
+//! two copies of the data have diverged.
 //!
 //! Start with [`StateMachine::apply`] and [`StateMachine::commit`]. Other threads read the [`AppliedState`].
 

@@ -1,4 +1,4 @@
-//! Small helpers that several crates need and the standard library lacks.
+//! Small helpers that several crates need and the standard library lacks, and the switches of failpoints and seeded bugs.
 
 mod backoff;
 pub mod failpoint;

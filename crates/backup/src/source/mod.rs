@@ -1,5 +1,5 @@
-//! A node as the source of a continuous backup: its applied log, its snapshots and its role. The crates `node` and
-//! `archive` do not know each other. A member and the simulator both connect them with this one.
+//! A node as the source of a continuous backup: its applied log, its snapshots and its role. Only this module connects
+//! the uploader to the node, in a member and in the simulator.
 
 mod marks;
 mod redaction;

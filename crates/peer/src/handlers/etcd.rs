@@ -1,4 +1,4 @@
-//! Interface to etcd's own protocol between members, which another crate implements.
+//! Interface to etcd's own protocol between members, which the module `rafthttp` implements.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
