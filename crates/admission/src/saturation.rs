@@ -11,7 +11,6 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A limit that all clients of a member share.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-#[non_exhaustive]
 pub enum Limit {
     /// Client connections.
     Connections,

@@ -21,7 +21,6 @@ const NEW_CLUSTER: &str = "new-cluster";
 
 /// The content of an object, and the evidence of its history.
 #[derive(Debug)]
-#[non_exhaustive]
 pub(crate) struct Linked<T> {
     /// The content.
     pub(crate) content: T,

@@ -5,7 +5,6 @@ use thiserror::Error;
 
 /// Reason why a query has failed.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum QueryError {
     /// The store has failed, or the request was rejected, for example for lack of memory.
     #[error(transparent)]

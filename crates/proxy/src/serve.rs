@@ -44,7 +44,6 @@ impl Listener {
 
 /// Resources that all clients of a proxy share.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub(crate) struct Resources {
     /// Memory in bytes that clients can make the proxy hold: requests, responses and watches.
     pub(crate) memory_max: usize,

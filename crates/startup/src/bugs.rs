@@ -97,7 +97,6 @@ support::seeded_bugs::declare! {
 
 support::seeded_bugs::declare! {
     /// Bugs that stop the wrong one of two histories, which the simulator must find.
-    #[non_exhaustive]
     pub enum YieldBug {
         /// A new cluster of one stops when another cluster adds its address as a member.
         AddedAddressYields,

@@ -69,7 +69,6 @@ pub enum Fetched {
 
 /// The request with which a replica adds itself.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct NewReplica {
     /// A peer URL at which the cluster has responded.
     pub url: String,
@@ -188,7 +187,6 @@ pub trait Environment {
 
 /// The applied state of a running member.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct NodeView {
     /// The members.
     pub cluster: Arc<Cluster>,

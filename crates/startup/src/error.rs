@@ -4,7 +4,6 @@ use crate::{Cause, Fault, files, repair};
 
 /// The reason why a member does not start, or does not continue.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// Its cluster has removed it.
     #[error("the member has been permanently removed from the cluster")]
@@ -35,7 +34,6 @@ impl Error {
 
 /// The rule by which a member does not serve.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Refusal {
     /// Its settings describe no cluster that it could found or join.
     Settings,

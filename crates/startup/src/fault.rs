@@ -8,7 +8,6 @@ use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that lose the cause of a failed start, which the simulator must find.
-    #[non_exhaustive]
     pub enum CauseBug {
         /// A corrupt log counts as any other failure.
         DamagedLogOverlooked,

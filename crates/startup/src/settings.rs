@@ -7,7 +7,6 @@ use std::path::PathBuf;
 
 /// The settings that a start depends on.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Settings {
     /// Name of this member.
     pub name: String,

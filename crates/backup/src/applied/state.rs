@@ -18,7 +18,6 @@ pub(crate) const INCOMPLETE: &str = "the destination lacks a base snapshot or a 
 
 /// The newest state that the destination can restore.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct RestorablePoint {
     /// Timeline of this cluster.
     pub timeline: Timeline,

@@ -7,7 +7,6 @@ use support::seeded_bugs::seeded_bug;
 
 /// Evidence about a base snapshot beyond its name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct SnapshotEvidence {
     /// Time for which it is known to have existed, by a monotonic clock.
     pub(crate) seen_for: Duration,
@@ -19,7 +18,6 @@ pub struct SnapshotEvidence {
 
 /// Objects that no state within the retention needs, provided that `base` can be read.
 #[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct Expiry {
     /// The base snapshot that becomes the oldest. Read it before deleting anything.
     pub base: Object,

@@ -15,7 +15,6 @@ support::seeded_bugs::declare! {
 
 /// Part of a timeline of which every point can be restored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct RestorableRange {
     /// Oldest base snapshot, at which the range begins.
     pub base: SnapshotName,

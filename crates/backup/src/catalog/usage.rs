@@ -31,7 +31,6 @@ pub(crate) struct Marks {
 
 /// The first and the last state that a timeline has objects of.
 #[derive(Clone, Copy, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct Extent {
     /// The timeline.
     pub(crate) timeline: Timeline,
@@ -43,7 +42,6 @@ pub struct Extent {
 
 /// The reason why a timeline does not replace one of a lower rank.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Conflict {
     /// Clusters with different IDs wrote at the same time.
     SeveralClusters,

@@ -56,7 +56,6 @@ support::seeded_bugs::declare! {
 
 support::seeded_bugs::declare! {
     /// Bugs in the store for a new member, which this module's tests must find.
-    #[non_exhaustive]
     pub enum MemberStoreBug {
         /// The terms and the position of the previous cluster's log stay.
         OldClusterRemains,

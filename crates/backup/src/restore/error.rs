@@ -11,7 +11,6 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// The cause of a failed restore or check.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The destination does not have the requested point.
     #[error("{0}")]

@@ -14,7 +14,6 @@ use support::seeded_bugs::seeded_bug;
 
 /// The state to restore.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Request {
     /// The point in the history.
     pub target: Target,

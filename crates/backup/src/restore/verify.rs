@@ -17,7 +17,6 @@ pub enum Depth {
 
 /// The result of a check.
 #[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct Verified {
     /// The newest state that can be restored.
     pub newest: Option<Point>,

@@ -36,7 +36,6 @@ macro_rules! flags {
         $crate::flag::define::paste! {
             /// The value of every flag.
             #[derive(Clone, PartialEq, Debug)]
-            #[non_exhaustive]
             #[allow(missing_docs, dead_code, reason = "the table describes the flags, and some have no effect")]
             $vis struct Values {
                 $($(pub [<$name>]: $crate::flags!(@type $kind),)*)*

@@ -90,7 +90,6 @@ pub trait Leases: Send + Sync {
 }
 
 /// Selection of changes.
-#[non_exhaustive]
 pub struct HistoryRead<'a> {
     /// The history of a single key ends with the version that the compacted revision can still see.
     pub range: &'a KeyRange,

@@ -14,7 +14,6 @@ pub(crate) const SOON: Duration = Duration::from_millis(250);
 
 support::seeded_bugs::declare! {
     /// Lost wake-ups that the simulator must find.
-    #[non_exhaustive]
     pub enum WakeupBug {
         /// The grant of a lease does not wake the job that ends leases.
         GrantWakesNoJob,

@@ -26,7 +26,6 @@ const SHORT_SCANS_MAX: usize = 4;
 
 support::seeded_bugs::declare! {
     /// Bugs that reject current credentials as old, which the simulator must find.
-    #[non_exhaustive]
     pub enum CredentialsBug {
         /// An administrator is rejected because of entries that the member has yet to apply.
         ChangeRejectedEarly,

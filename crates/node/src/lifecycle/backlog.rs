@@ -7,7 +7,6 @@ use std::time::Duration;
 
 support::seeded_bugs::declare! {
     /// Bugs of an orderly stop that the simulator must find.
-    #[non_exhaustive]
     pub enum StopBug {
         /// The entries that a stop leaves count as applied.
         BacklogSkipped,

@@ -6,7 +6,6 @@ tokio::task_local! {
 
 /// The effect of [`Handle::withdraw_waiting`](crate::Handle::withdraw_waiting) on the requests of one client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Patience {
     /// They fail, because the client can use another member. So do requests without a patience.
     Leaves,

@@ -45,7 +45,6 @@ support::seeded_bugs::declare! {
 
 support::seeded_bugs::declare! {
     /// Bugs in the compactions that members start by themselves, which the simulator must find.
-    #[non_exhaustive]
     pub enum CompactionBug {
         /// A burst of writes raises the alarm, although the store is full of history.
         HistoryCounts,

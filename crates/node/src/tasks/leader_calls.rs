@@ -21,7 +21,6 @@ const HANDOVER_PAUSE: u32 = 10;
 
 support::seeded_bugs::declare! {
     /// Bugs with connections in one direction that the simulator must find.
-    #[non_exhaustive]
     pub enum OneWayBug {
         /// A member that cannot renew leases keeps its clients.
         KeepsClients,

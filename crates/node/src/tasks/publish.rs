@@ -13,7 +13,6 @@ const LOG_INTERVAL: Duration = Duration::from_millis(5);
 
 support::seeded_bugs::declare! {
     /// Bugs that the simulator must find.
-    #[non_exhaustive]
     pub enum ReadyBug {
         /// A member is ready before its own log has an entry of a leader.
         AheadOfLog,

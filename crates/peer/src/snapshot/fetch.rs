@@ -52,7 +52,6 @@ const STALL: Duration = Duration::from_secs(30);
 
 /// Reason why no store was fetched.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum FetchError {
     /// The requesting member is no longer a part of the cluster.
     #[error("{REMOVED}")]

@@ -35,7 +35,6 @@ const EVENT_OVERHEAD: usize = 64;
 
 support::seeded_bugs::declare! {
     /// Bugs that the test with random clients must find.
-    #[non_exhaustive]
     pub enum ProxyBug {
         /// Watchers whose events found no memory never continue.
         StaysPaused,

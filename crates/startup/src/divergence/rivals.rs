@@ -30,7 +30,6 @@ pub struct Rivals {
 
 /// One history, as far as its members have responded.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Side {
     /// The members that have responded, each as `name=URL`.
     pub members: Vec<String>,

@@ -27,7 +27,6 @@ const EMPTY_BYTES: u64 = 2 << 20;
 
 /// A store after its conversion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Converted {
     /// Newest revision.
     pub revision: i64,

@@ -10,7 +10,6 @@ pub(crate) const REJOIN: &str = "run `quorateutl member set-aside`, remove the m
 
 /// Reason why a data directory cannot be used or converted.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum Error {
     /// Another process has locked this file or directory.
     #[error(

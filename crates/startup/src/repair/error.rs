@@ -6,7 +6,6 @@ use thiserror::Error;
 
 /// Reason why a step of a repair failed.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The fetched store cannot be used. Another member, or a later attempt, may deliver a better one.
     #[error("{0}")]

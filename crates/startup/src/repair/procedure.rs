@@ -15,7 +15,6 @@ use wal::{Metadata, Recovered, SnapshotMarker, Wal};
 
 /// The store that a repair needs from another member.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Request {
     /// Lowest applied index that it may have.
     pub index_min: u64,

@@ -12,7 +12,6 @@ use support::member_dir;
 
 /// State of the last repair of a member.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Record {
     /// The member.
     pub member: u64,

@@ -42,7 +42,6 @@ const PAUSE: Duration = Duration::from_millis(250);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A member whose node may start.
-#[non_exhaustive]
 pub struct Started {
     /// The member and its cluster.
     pub identity: Identity,

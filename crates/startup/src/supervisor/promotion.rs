@@ -39,7 +39,6 @@ pub trait PromotionMarks: Send + Sync + 'static {
 
 /// The state of the voters, as a replica finds it.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct VoterSurvey {
     /// The other voters that respond.
     pub responding: Vec<MemberId>,

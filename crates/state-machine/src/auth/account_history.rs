@@ -13,7 +13,6 @@ use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of logins in a cluster must find.
-    #[non_exhaustive]
     pub enum AccountBug {
         /// A new user inherits the streams of a deleted one with the same name.
         NameIdentifiesUser,

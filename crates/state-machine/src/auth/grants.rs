@@ -12,7 +12,6 @@ use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of permissions must find.
-    #[non_exhaustive]
     pub enum GrantBug {
         /// A range must be within the permissions of a single role.
         RolesNotCombined,

@@ -15,7 +15,6 @@ const USERS_DEFAULT: usize = 10_000;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of logins must find.
-    #[non_exhaustive]
     pub enum PasswordCacheBug {
         /// A check that ends after a password change brings the old password back.
         StoredHashIgnored,

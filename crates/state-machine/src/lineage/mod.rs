@@ -39,7 +39,6 @@ support::seeded_bugs::declare! {
 /// The known facts about the history of one copy of the data. Any of them may be missing.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Lineage {
     /// Index of the last entry that the copy contains.
     pub head: u64,

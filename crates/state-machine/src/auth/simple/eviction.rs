@@ -16,7 +16,6 @@ const REUSE_AFTER_MS: u64 = 2_000;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of a flood of logins must find.
-    #[non_exhaustive]
     pub enum EvictionBug {
         /// One user's logins push out the tokens of other users.
         UsersNotSeparated,
@@ -29,7 +28,6 @@ support::seeded_bugs::declare! {
 
 /// Tokens that were evicted before they expired.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Evictions {
     /// Their number.
     pub tokens: usize,

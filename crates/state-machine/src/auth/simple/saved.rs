@@ -37,7 +37,6 @@ const PAGES_FIELD: u32 = 6;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of logins in a cluster must find.
-    #[non_exhaustive]
     pub enum SavingBug {
         /// A token that expired during an outage works afterwards.
         DowntimeIgnored,
@@ -78,7 +77,6 @@ struct FileMessage {
 
 /// Why a member cannot use its saved tokens.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
-#[non_exhaustive]
 pub enum UnusableTokens {
     /// The checksum or the contents are wrong.
     #[error("the file is damaged")]

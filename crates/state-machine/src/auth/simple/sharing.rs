@@ -30,7 +30,6 @@ const INSERTIONS_PER_ANNOUNCEMENT: u64 = IDLE_TOKENS_MAX as u64 / 8;
 
 support::seeded_bugs::declare! {
     /// Bugs that the model of logins in a cluster must find.
-    #[non_exhaustive]
     pub enum SharingBug {
         /// Members keep each other's unused tokens alive.
         ReportCountsAsUse,
