@@ -35,9 +35,9 @@ fn seeded_bugs_are_found() {
         (SeededBug::DropsWithoutWake, "deadlock"),
         (SeededBug::StopsDuringInlineJob, "still open"),
     ] {
-        support::seeded_bugs::set(Some(bug));
+        seeded_bugs::set(Some(bug));
         let outcome = std::panic::catch_unwind(|| check_cluster(100));
-        support::seeded_bugs::set(None);
+        seeded_bugs::set(None);
         let Err(panic) = outcome else {
             panic!("{bug:?} was not found");
         };

@@ -311,9 +311,9 @@ fn seeded_bugs_are_found() {
         (SeededBug::CloseWithoutNotify, closing),
     ];
     for (number, (bug, test)) in tests.into_iter().enumerate() {
-        support::seeded_bugs::set(Some(bug));
+        seeded_bugs::set(Some(bug));
         let found = std::panic::catch_unwind(|| check_schedules(test));
-        support::seeded_bugs::set(None);
+        seeded_bugs::set(None);
         assert!(found.is_err(), "seeded bug {number} was not found");
     }
 }

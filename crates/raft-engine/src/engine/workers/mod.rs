@@ -64,7 +64,7 @@ impl InlineWork {
 impl Drop for InlineWork {
     fn drop(&mut self) {
         #[cfg(feature = "shuttle")]
-        if support::seeded_bugs::is(SeededBug::DropsWithoutWake) {
+        if seeded_bugs::is(SeededBug::DropsWithoutWake) {
             return;
         }
         self.0.iter().for_each(|shared| wake(shared));
@@ -95,7 +95,7 @@ impl Workers {
                 log_writer::turn(shared, wal, shared.write_jobs.try_take())?;
                 let mut work = InlineWork::collect(|| shared.run_if_idle());
                 #[cfg(feature = "shuttle")]
-                if support::seeded_bugs::is(SeededBug::ForgetsOtherEngine) {
+                if seeded_bugs::is(SeededBug::ForgetsOtherEngine) {
                     work.0 = None;
                 }
                 // This thread finds the work in its schedule, unless a transport has called another engine of the process.
@@ -122,7 +122,7 @@ pub(crate) fn takes_inline(shared: &Arc<Shared>) -> bool {
     let take = |work: &mut InlineWork| {
         let engine = work.0.get_or_insert_with(|| shared.clone());
         #[cfg(feature = "shuttle")]
-        if support::seeded_bugs::is(SeededBug::CollectsForTwoEngines) {
+        if seeded_bugs::is(SeededBug::CollectsForTwoEngines) {
             return true;
         }
         Arc::ptr_eq(engine, shared)
@@ -174,7 +174,7 @@ pub(crate) fn wait_for_finish(shared: &Shared) {
     if let Some(workers) = shared.workers.get().filter(|_| !IS_IN_STEP.with(Cell::get)) {
         run(shared, None);
         #[cfg(feature = "shuttle")]
-        if support::seeded_bugs::is(SeededBug::StopsDuringInlineJob) {
+        if seeded_bugs::is(SeededBug::StopsDuringInlineJob) {
             return;
         }
         workers.schedule.wait_for_finish();

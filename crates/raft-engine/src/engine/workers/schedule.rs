@@ -87,7 +87,7 @@ impl State {
     /// Returns the thread that is woken for a worker.
     fn thread_for(&self, worker: Worker) -> Worker {
         #[cfg(feature = "shuttle")]
-        if support::seeded_bugs::is(SeededBug::WakesBlockedThread) {
+        if seeded_bugs::is(SeededBug::WakesBlockedThread) {
             return worker;
         }
         match self.slots[worker as usize].is_thread_away {
@@ -163,7 +163,7 @@ impl Schedule {
 
     fn wake_before_blocking(&self, state: &mut State) {
         #[cfg(feature = "shuttle")]
-        if support::seeded_bugs::is(SeededBug::KeepsBothWorkers) {
+        if seeded_bugs::is(SeededBug::KeepsBothWorkers) {
             return;
         }
         self.wake_from(state, Start::Inline);
