@@ -8,7 +8,7 @@ mod rules;
 mod table;
 
 pub use rules::{
-    Cache, Effect, Keys, Learners, Memory, Namespace, Permission, Quorum, Quota, Recheck, RequestType,
+    Cache, Effect, Keys, Learners, Memory, Namespace, Permission, Quorum, Quota, Recheck, RequestType, Rules,
 };
 pub use table::{Rpc, RpcService};
 

@@ -277,7 +277,7 @@ impl Lessor {
     }
 
     /// Makes this member primary. Every lease gets its full or checkpointed TTL, plus `extend`: one election timeout,
-    /// in which an old leader may have renewed it. With at least [`SPREAD_FROM`] leases, deadlines are postponed so
+    /// in which an old leader may have renewed it. With at least `SPREAD_FROM` leases, deadlines are postponed so
     /// that at most [`SPREAD_PER_SECOND`] leases expire within any second. Otherwise a new leader could have to revoke
     /// a million leases at once and do nothing else.
     ///

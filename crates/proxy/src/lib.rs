@@ -5,7 +5,7 @@
 //! the responses to serializable reads. The other modules connect them with the network. Keep-alives follow the
 //! proxy from member to member, and other calls are forwarded as they are.
 //!
-//! [`Proxy`] is the shared state. [`serve_all`] runs it behind the transport of members, so that clients meet the same limits
+//! `Proxy` is the shared state. `serve_all` runs it behind the transport of members, so that clients meet the same limits
 //! in both. Everything that a client makes the proxy hold is charged to its connection ([`admission::memory`]).
 
 mod call;

@@ -170,7 +170,7 @@ impl LogBuffer {
     }
 
     /// Returns entries from `from` on, about `bytes_max` bytes at most, or `None` if there are none. The first ones may
-    /// be older than `from`. The caller checks [`LogBuffer::reaches_back_to`].
+    /// be older than `from`. The caller checks `LogBuffer::reaches_back_to`.
     pub fn read(&mut self, from: u64, bytes_max: usize) -> Option<Segment> {
         self.close_block();
         let mut blocks = self.blocks.iter().skip_while(|block| block.last < from);

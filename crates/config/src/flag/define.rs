@@ -65,7 +65,7 @@ macro_rules! flags {
 
 /// The type of a field of `Values`.
 pub trait Field {
-    /// Converts a result of [`value::normalize`].
+    /// Converts a result of `value::normalize`.
     fn from_text(text: &str) -> Self;
 }
 

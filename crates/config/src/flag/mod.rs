@@ -50,7 +50,7 @@ pub struct Flag {
     pub group: &'static str,
     /// Form of the value.
     pub kind: Kind,
-    /// Placeholder for the value in help, which names the unit of a number; see [`Flag::placeholder`].
+    /// Placeholder for the value in help, which names the unit of a number; see `Flag::placeholder`.
     pub value: &'static str,
     /// Value if the flag is not set.
     pub default: &'static str,

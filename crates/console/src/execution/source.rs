@@ -14,7 +14,7 @@ pub(crate) const READ_BYTES: usize = 256 << 10;
 /// Changes that one read of the store's history visits. The store reads their values, even those of other keys.
 const HISTORY_ROWS: usize = 64;
 
-/// Receives versions. Breaks with the result of [`Version::stop`].
+/// Receives versions. Breaks with the result of `Version::stop`.
 pub type VersionVisitor<'a> = dyn FnMut(Version<'_>) -> Result<ControlFlow<Bytes>> + Send + 'a;
 /// Receives a change: its position, its type, and the encoded versions after and before it.
 pub type ChangeVisitor<'a> = dyn FnMut(RevisionKey, EventKind, Bytes, Bytes) -> Result<()> + 'a;

@@ -45,7 +45,7 @@ impl Sorter {
         Sorter::with_buffer(files, BUFFER_BYTES)
     }
 
-    /// Like [`Sorter::with_files`], with another memory limit.
+    /// Like `Sorter::with_files`, with another memory limit.
     pub fn with_buffer(files: TempFiles, bytes_max: usize) -> Sorter {
         Sorter {
             sorted: Sorted {

@@ -8,7 +8,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 /// Whether no [`Signals`] exist yet.
 static IS_STARTING: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(AtomicBool::new(true)));
 
-/// Lets SIGINT and SIGTERM end process 1 until [`Signals::catch`] is called. The kernel does not apply their default
+/// Lets SIGINT and SIGTERM end process 1 until `Signals::catch` is called. The kernel does not apply their default
 /// action to the first process of a container. The handler exits by itself, so it also works while the start is blocked.
 pub fn exit_on_signal_as_init() -> std::io::Result<()> {
     if std::process::id() == 1 {

@@ -63,7 +63,7 @@ impl Monitor {
         findings
     }
 
-    /// Returns the problems of this member. They can name clients; see [`redact`](crate::redact).
+    /// Returns the problems of this member. They can name clients; see `redact`.
     pub fn member_health(&self) -> MemberHealth {
         let frontend = Arc::clone(&self.frontend);
         let history = self

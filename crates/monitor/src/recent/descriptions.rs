@@ -7,7 +7,7 @@ use model::pb::quorate::console::v1::cluster_event::Kind::{
 };
 
 impl Event {
-    /// Returns an event of a member. [`Event::at`] adds its ID.
+    /// Returns an event of a member. `Event::at` adds its ID.
     pub fn of_member(time_ms: i64, happened: &MemberEvent) -> Event {
         let (kind, is_warning, description) = describe(happened);
         // Errors and paths can contain anything.

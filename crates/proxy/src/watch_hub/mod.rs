@@ -1,6 +1,6 @@
 //! Serves the watches of many clients with few watches at the cluster. A state machine without I/O.
 //!
-//! Watchers with the same [`Interest`] share one upstream watch where that loses and repeats nothing:
+//! Watchers with the same `Interest` share one upstream watch where that loses and repeats nothing:
 //!
 //! * A new watcher joins a shared watch that has not passed its start revision yet.
 //! * Any other watcher gets an upstream watch of its own. When it has caught up, `WatchHub::merge` moves it to an

@@ -64,7 +64,7 @@ impl ChannelPool {
         })
     }
 
-    /// Returns a connection with room for a call. For errors, [`is_unprocessed`](crate::is_unprocessed) holds.
+    /// Returns a connection with room for a call. For errors, `is_unprocessed` holds.
     ///
     /// Once the endpoint's `link` has given up a silent connection, those of the pool are not used again either. TCP
     /// retransmits ever more rarely, so they can stay silent for a minute after a dead machine has returned.

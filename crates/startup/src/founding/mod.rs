@@ -25,7 +25,7 @@
 //!
 //! Each data directory has a random number, and a member with the ID records the numbers of the others. A member without
 //! the ID gets it only if its directory is the recorded one, or if none is recorded and its state fits the cluster's
-//! list of members. See [`Status::relation`].
+//! list of members. See `Status::relation`.
 //!
 //! # Limits
 //!

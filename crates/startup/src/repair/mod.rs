@@ -19,7 +19,7 @@
 //! - A candidate for which it has voted has an older log than that majority, so it cannot win any more. No leader of a
 //!   later term existed either, because one of its voters would have rejected the new entry.
 //!
-//! The new log begins at that store, in its term, with the vote used up. A [`ShortLog`] can do without a quorum.
+//! The new log begins at that store, in its term, with the vote used up. A `ShortLog` can do without a quorum.
 
 mod bugs;
 pub mod decide;

@@ -141,7 +141,7 @@ impl Replacement<'_> {
         }
     }
 
-    /// Like [`Replacement::admit`], but also for a cluster without a place for a learner. Removes a voter only if a successor
+    /// Like `Replacement::admit`, but also for a cluster without a place for a learner. Removes a voter only if a successor
     /// can take its place. `has_standby` is whether one of the learners asks to vote.
     #[seeded_bug(SuccessorBug::RemovesWithoutPlace, can_vote_with(voters - 1) => true)]
     #[seeded_bug(SuccessorBug::QuorumNeedsSuccessor, others.div_ceil(2) => others / 2)]

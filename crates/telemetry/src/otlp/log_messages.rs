@@ -14,7 +14,7 @@ pub(crate) struct ExportLogsServiceRequest {
     pub(crate) resource_logs: Vec<ResourceLogs>,
 }
 
-/// Response of [`EXPORT`].
+/// Response of `EXPORT`.
 #[derive(Clone, PartialEq, Message)]
 pub struct ExportLogsServiceResponse {
     /// Set if the collector did not accept all records.

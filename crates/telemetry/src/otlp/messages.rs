@@ -7,7 +7,7 @@ use prost::{Message, Oneof};
 /// Method that receives spans.
 pub(crate) const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
-/// Request of [`EXPORT`].
+/// Request of `EXPORT`.
 #[derive(Clone, PartialEq, Message)]
 pub struct ExportTraceServiceRequest {
     /// Spans by the process that recorded them.
@@ -15,7 +15,7 @@ pub struct ExportTraceServiceRequest {
     pub resource_spans: Vec<ResourceSpans>,
 }
 
-/// Response of [`EXPORT`].
+/// Response of `EXPORT`.
 #[derive(Clone, PartialEq, Message)]
 pub struct ExportTraceServiceResponse {
     /// Set if the collector did not accept all spans.
@@ -87,7 +87,7 @@ pub struct Span {
     /// Name of the operation.
     #[prost(string, tag = "5")]
     pub name: String,
-    /// [`KIND_INTERNAL`] or [`KIND_SERVER`].
+    /// `KIND_INTERNAL` or `KIND_SERVER`.
     #[prost(int32, tag = "6")]
     pub kind: i32,
     /// Start in nanoseconds since the Unix epoch.

@@ -21,7 +21,7 @@ pub(crate) mod kind {
 /// A raft message. Entries are slices of the encoded message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message {
-    /// Type, see [`kind`].
+    /// Type, see `kind`.
     pub kind: u64,
     /// ID of the receiver.
     pub to: u64,

@@ -360,7 +360,7 @@ impl World {
 fn world(seed: u64) -> World {
     let kind = match seed % 4 {
         3 => format!(
-            "jwt,sign-method=HS256,priv-key={}/tests/keys/ed25519.pem",
+            "jwt,sign-method=HS256,priv-key={}/tests/auth/keys/ed25519.pem",
             env!("CARGO_MANIFEST_DIR")
         ),
         _ => "simple".to_owned(),

@@ -1,4 +1,4 @@
-//! Runs the scripts in tests/scripts: blocks of commands, `---`, and the expected output. `UPDATE_GOLDENFILES=1`
+//! Runs the scripts in tests/membership/scripts: blocks of commands, `---`, and the expected output. `UPDATE_GOLDENFILES=1`
 //! records the output again; review it before committing.
 
 use bytes::Bytes;
