@@ -33,13 +33,17 @@ fn has(crates: &BTreeSet<String>, name: &str) -> bool {
 /// Fault: a manifest turns on a default feature, and with it the server's certificate code.
 #[test]
 fn the_client_leaves_out_what_only_servers_need() {
-    let (default, least) = (crates(&[]), crates(&["--no-default-features"]));
+    let (default, all) = (crates(&[]), crates(&["--features", "all-keys"]));
     for name in ["rcgen", "time", "mvcc", "serde_yaml"] {
-        assert!(!has(&default, name), "the client depends on {name}");
+        assert!(!has(&all, name), "the client depends on {name}");
     }
     for name in ["p224", "p256", "p384", "p521", "rsa"] {
-        assert!(has(&default, name), "released programs need {name}");
-        assert!(!has(&least, name), "the client cannot be built without {name}");
+        assert!(has(&all, name), "rare keys need {name}");
+        assert!(!has(&default, name), "every client compiles {name}");
     }
-    assert!(least.len() <= CRATES_MAX, "{} crates: {least:#?}", least.len());
+    assert!(
+        default.len() <= CRATES_MAX,
+        "{} crates: {default:#?}",
+        default.len()
+    );
 }
