@@ -80,7 +80,7 @@ function period(label, totals) {
 
 /** @param {{ users?: Row[], prefixes?: Row[], restricted?: boolean, missing_members?: string[] } | null} load */
 function view(load) {
-  if (!load) return empty('No rankings', 'They need Quorate 0.4 or later, with the console service enabled.');
+  if (!load) return empty('No rankings', 'They need Quorate, with the console service enabled.');
   const choices = FIGURES.map(([figure, label]) => {
     const choose = () => {
       order = figure;

@@ -8,8 +8,7 @@ use rpc_client::Client;
 use rpc_client::pb::quorate::attribution::v1::{OwnersRequest, OwnersResponse};
 
 /// The servers that have the service.
-pub(crate) const REQUIREMENT: &str =
-    "Quorate 0.4 or later with --enable-console, and no proxy with a namespace";
+pub(crate) const REQUIREMENT: &str = "Quorate with --enable-console, and no proxy with a namespace";
 
 /// Limits of one request.
 const BATCH_ITEMS: usize = 1000;

@@ -151,8 +151,8 @@ async fn watchers(context: &Context, key: &OsString, is_prefix: bool) -> Result 
     }
     let client = context.client().await?;
     let response = if_supported(client.watchers(WatchersRequest { key: to_bytes(key) }).await)?;
-    let response = response
-        .ok_or_else(|| Failure::error("--watchers needs Quorate 0.5 or later with --enable-console"))?;
+    let response =
+        response.ok_or_else(|| Failure::error("--watchers needs Quorate with --enable-console"))?;
     let names = MemberNames::fetch(&client).await;
     console::print(context, "WatchersResponse", &response, || {
         Ok(crate::print::attribution::watchers(&response, &|id| names.of(id)))

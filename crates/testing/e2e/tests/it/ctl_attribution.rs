@@ -101,10 +101,16 @@ async fn locks_and_instances_are_listed_without_the_service() {
         ("services app/", "app/web/1 unknown"),
     ] {
         let text = run(&ctl, command);
-        assert!(text.contains(row) && text.contains("Quorate 0.4"), "{text}");
+        assert!(
+            text.contains(row) && text.contains("Quorate with --enable-console"),
+            "{text}"
+        );
     }
     for args in [&["du"][..], &["lease", "owners"]] {
         let (success, text) = ctl.run(args, "");
-        assert!(!success && text.contains("needs Quorate 0.4"), "{text}");
+        assert!(
+            !success && text.contains("needs Quorate with --enable-console"),
+            "{text}"
+        );
     }
 }
