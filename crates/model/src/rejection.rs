@@ -1,4 +1,4 @@
-//! Rejections: errors that are part of the replicated result and the same on every member.
+//! Rejections: errors of a request, with etcd's texts. Those that result from applying an entry are the same on every member.
 
 use thiserror::Error;
 

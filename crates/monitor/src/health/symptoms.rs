@@ -30,7 +30,7 @@ const fn rule(kind: Kind, readings: u32, find: fn(&Interval<'_>) -> Option<Strin
     Rule { kind, readings, find }
 }
 
-const RULES: [Rule; 12] = [
+const RULES: &[Rule] = &[
     rule(Kind::FailingWork, 1, |metrics| {
         (metrics.gauge("quorate_tls_unusable_revocation_lists") > 0.0)
             .then(|| "it cannot read a revocation list, and rejects all certificates".into())
