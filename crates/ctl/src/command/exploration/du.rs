@@ -51,7 +51,7 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     let mut response = loop {
         let Some(response) = if_supported(client.sizes(request.clone()).await)? else {
             return Err(unsupported(
-                "`quoratectl get --prefix --count-only` counts the keys of a prefix",
+                "`quoratectl get --prefix --keys-only` lists the keys of a prefix",
             ));
         };
         restricted |= response.restricted;
