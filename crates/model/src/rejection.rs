@@ -132,9 +132,11 @@ rejections! {
 
 impl Rejection {
     /// The beginning of most messages. It tells the errors of a server from those of gRPC.
+    #[doc(hidden)]
     pub const PREFIX: &str = "etcdserver: ";
 
     /// Returns the rejection with exactly this message.
+    #[doc(hidden)]
     pub fn with_message(message: &str) -> Option<Rejection> {
         Rejection::ALL
             .iter()
@@ -143,6 +145,7 @@ impl Rejection {
     }
 
     /// Returns the message without [`Rejection::PREFIX`], as etcd has it between members and in its tools.
+    #[doc(hidden)]
     pub fn bare_message(self) -> &'static str {
         self.message().trim_start_matches(Rejection::PREFIX)
     }

@@ -14,6 +14,7 @@ impl Client {
     }
 
     /// Returns the problems that the endpoint knows of itself.
+    #[doc(hidden)]
     pub async fn findings(&self) -> Result<Vec<Finding>> {
         let request = OverviewRequest {
             local: true,
