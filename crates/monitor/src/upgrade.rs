@@ -7,8 +7,10 @@ const INVENTED_METHOD: char = '#';
 /// Its second latency is the lag in microseconds.
 const REPLICA_LAG: &str = "#replica-lag";
 const INVENTED_EVENT: &str = "Still reports: ";
+const HANDOVER: &str = "Hands over the leadership";
 
-/// Removes what clients would take for real calls and events. Keeps the lag, because it is what marks a replica.
+/// Removes what clients would take for real calls and events. Keeps what marks a replica and a handover, because a
+/// warning depends on each.
 pub(crate) fn without_inventions(mut status: MemberStatus) -> MemberStatus {
     if let Some(lag) = status.calls.iter().find(|calls| calls.method == REPLICA_LAG) {
         status.replica_lag_us = lag.latencies.get(1).copied();
@@ -19,6 +21,9 @@ pub(crate) fn without_inventions(mut status: MemberStatus) -> MemberStatus {
     status
         .recent_events
         .retain(|event| !event.description.starts_with(INVENTED_EVENT));
+    for event in &mut status.recent_events {
+        event.is_handover |= event.description.starts_with(HANDOVER);
+    }
     status
 }
 
@@ -56,5 +61,16 @@ mod tests {
         };
         assert_eq!(without_inventions(sent), expected);
         assert_eq!(without_inventions(expected.clone()), expected);
+    }
+
+    /// Fault: the next election is reported as a failure of the leader.
+    #[test]
+    fn a_handover_is_recognized() {
+        let mut sent = MemberStatus::default();
+        sent.recent_events.push(ClusterEvent {
+            description: "Hands over the leadership.".to_owned(),
+            ..Default::default()
+        });
+        assert!(without_inventions(sent).recent_events[0].is_handover);
     }
 }
