@@ -19,7 +19,7 @@ on_each_store!(
 async fn one_failed_member_of_quorate_costs_nothing() {
     fail_one_member(
         Store::Quorate,
-        "faults::one_failed_member_of_quorate_costs_nothing",
+        "rust_client::faults::one_failed_member_of_quorate_costs_nothing",
     )
     .await;
 }
@@ -27,7 +27,11 @@ async fn one_failed_member_of_quorate_costs_nothing() {
 #[needs(etcd, namespaces)]
 #[tokio::test]
 async fn one_failed_member_of_etcd_costs_nothing() {
-    fail_one_member(Store::Etcd, "faults::one_failed_member_of_etcd_costs_nothing").await;
+    fail_one_member(
+        Store::Etcd,
+        "rust_client::faults::one_failed_member_of_etcd_costs_nothing",
+    )
+    .await;
 }
 
 async fn fail_one_member(store: Store, test: &str) {
