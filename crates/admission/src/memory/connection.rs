@@ -157,6 +157,11 @@ impl ConnectionMemory {
         self.account.evict(self.id, now());
     }
 
+    /// Returns whether the connection must be closed because others need its memory.
+    pub fn is_evicted(&self) -> bool {
+        self.activity.is_evicted()
+    }
+
     /// Resolves when the connection must be closed because others need its memory.
     pub async fn evicted(&self) {
         self.activity.evicted(now).await;

@@ -65,12 +65,14 @@ where
     }
 }
 
-/// Side that has ended a connection.
+/// The way in which a connection has ended.
 #[derive(PartialEq, Eq)]
 enum Ended {
     ByClient,
     /// Output must still be sent.
     ByServer,
+    /// Output is dropped.
+    ByEviction,
 }
 
 impl From<io::Error> for Ended {
@@ -147,6 +149,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
             self.poll_direct_calls(cx);
             self.poll_calls();
             let has_read = self.receive(now, cx)?;
+            // The next turn can come after those of a thousand others, which would all keep their uncharged input.
+            if self.client.memory.is_evicted() {
+                return Err(Ended::ByEviction);
+            }
             self.poll_calls();
             let was_blocked = self.is_blocked;
             self.send(now, cx)?;
