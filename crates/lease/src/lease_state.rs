@@ -4,9 +4,12 @@ use crate::Lease;
 use crate::timers::{NEVER, Nanos, seconds};
 use bytes::Bytes;
 use model::LeaseId;
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 
-/// Returns the approximate memory of an attached key: its name, rounding, and a slot in a table that is partly full.
+/// The keys of a lease. They are ordered, so that a permission check can skip all those within one granted range.
+pub type KeySet = BTreeSet<Box<[u8]>>;
+
+/// Returns the approximate memory of an attached key: its name, rounding, and a slot in a node that is partly full.
 pub(crate) fn key_bytes(key: &[u8]) -> usize {
     key.len() + 40
 }
@@ -32,9 +35,9 @@ pub(crate) struct LeaseState {
     pub(crate) is_inherited: bool,
     #[expect(
         clippy::box_collection,
-        reason = "eight bytes, not 48, for the many leases without keys"
+        reason = "eight bytes, not 24, for the many leases without keys"
     )]
-    pub(crate) keys: Option<Box<HashSet<Box<[u8]>>>>,
+    pub(crate) keys: Option<Box<KeySet>>,
 }
 
 impl LeaseState {
@@ -91,8 +94,6 @@ impl LeaseState {
 
     pub(crate) fn sorted_keys(&self) -> Vec<Bytes> {
         let keys = self.keys.iter().flat_map(|keys| keys.iter());
-        let mut keys: Vec<Bytes> = keys.map(|key| Bytes::copy_from_slice(key)).collect();
-        keys.sort_unstable();
-        keys
+        keys.map(|key| Bytes::copy_from_slice(key)).collect()
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::checkpoints::{self, Checkpoints};
 use crate::handover::{Handover, Reign};
-use crate::lease_state::{LeaseState, key_bytes};
+use crate::lease_state::{KeySet, LeaseState, key_bytes};
 use crate::timers::{NEVER, Nanos, TimerQueue, later, nanos, seconds};
 use crate::ttl::TTL_MAX;
 use crate::{Error, Lease, Renewal, TimeToLive, rows};
@@ -168,8 +168,7 @@ impl Lessor {
         let state = self.leases.remove(&id).ok_or(Rejection::LeaseNotFound)?;
         let has_expired = self.primary && state.awaits_revocation();
         let keys = state.keys.map(|keys| *keys).unwrap_or_default();
-        let mut keys: Vec<Bytes> = keys.into_iter().map(Bytes::from).collect();
-        keys.sort_unstable();
+        let keys: Vec<Bytes> = keys.into_iter().map(Bytes::from).collect();
         self.key_bytes -= keys.iter().map(|key| key_bytes(key)).sum::<usize>();
         self.keys_changed |= !keys.is_empty();
         if has_expired {
@@ -180,7 +179,7 @@ impl Lessor {
         Ok(keys)
     }
 
-    /// Attaches a key to a lease, in O(1). Succeeds if it is attached already. Copies the key.
+    /// Attaches a key to a lease. Succeeds if it is attached already. Copies the key.
     pub fn attach(&mut self, id: LeaseId, key: &[u8]) -> Result<(), Rejection> {
         let state = self.leases.get_mut(&id).ok_or(Rejection::LeaseNotFound)?;
         self.key_bytes += state.attach(key);
@@ -188,7 +187,7 @@ impl Lessor {
         Ok(())
     }
 
-    /// Detaches a key from a lease, in O(1). Returns whether it was attached.
+    /// Detaches a key from a lease. Returns whether it was attached.
     pub fn detach(&mut self, id: LeaseId, key: &[u8]) -> bool {
         let Some(keys) = self.leases.get_mut(&id).map(|state| &mut state.keys) else {
             return false;
@@ -269,11 +268,15 @@ impl Lessor {
         self.leases.get(&id).map(LeaseState::sorted_keys)
     }
 
-    /// Returns whether `allowed` holds for every key of a lease, in undefined order; true for an unknown lease. For
-    /// permission checks, which must not copy the keys.
-    pub fn all_keys(&self, id: LeaseId, mut allowed: impl FnMut(&[u8]) -> bool) -> bool {
-        let keys = self.leases.get(&id).and_then(|state| state.keys.as_deref());
-        keys.is_none_or(|keys| keys.iter().all(|key| allowed(key)))
+    /// Returns the keys of a lease without copying them; `None` if it is unknown or has none.
+    pub fn key_set(&self, id: LeaseId) -> Option<&KeySet> {
+        self.leases.get(&id)?.keys.as_deref()
+    }
+
+    /// Returns whether `holds` is true for every key of a lease, in order; true for an unknown lease.
+    pub fn all_keys(&self, id: LeaseId, mut holds: impl FnMut(&[u8]) -> bool) -> bool {
+        self.key_set(id)
+            .is_none_or(|keys| keys.iter().all(|key| holds(key)))
     }
 
     /// Makes this member primary. Every lease gets its full or checkpointed TTL, plus `extend`: one election timeout,

@@ -16,5 +16,6 @@ pub use checkpoints::{CHECKPOINT_PREFIX, Checkpoint, CheckpointBug};
 pub use error::Error;
 pub use handover::{Handover, HandoverBug};
 pub use lease::{Lease, Renewal, TimeToLive};
+pub use lease_state::KeySet;
 pub use lessor::{Lessor, Options, SPREAD_PER_SECOND};
 pub use ttl::{TTL_MAX, raise_ttl, ttl_min};

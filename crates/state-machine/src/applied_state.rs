@@ -59,7 +59,11 @@ impl AppliedState {
 pub struct LeaseKeys<'a>(pub &'a Mutex<Lessor>);
 
 impl crate::auth::LeaseKeys for LeaseKeys<'_> {
-    fn all_keys(&self, lease: model::LeaseId, allowed: &mut dyn FnMut(&[u8]) -> bool) -> bool {
-        self.0.lock().all_keys(lease, allowed)
+    fn check(
+        &self,
+        lease: model::LeaseId,
+        check: &crate::auth::KeysCheck<'_>,
+    ) -> Result<(), model::Rejection> {
+        self.0.lock().key_set(lease).map_or(Ok(()), check)
     }
 }

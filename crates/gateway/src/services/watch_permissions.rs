@@ -12,7 +12,7 @@ use futures::FutureExt;
 use model::pb::etcdserverpb::WatchResponse;
 use model::{KeyRange, Rejection};
 use node::Caller;
-use state_machine::auth::{AuthSnapshot, Principal};
+use state_machine::auth::{AuthSnapshot, PermissionsVersion, Principal};
 use std::collections::HashSet;
 use std::sync::{Arc, Weak};
 use tonic::Status;
@@ -30,6 +30,8 @@ pub(super) struct WatchPermissions {
     auth: Weak<AuthSnapshot>,
     /// Next watch id to check; `None` after all were checked.
     next: Option<i64>,
+    /// The permissions that all watchers have passed, so that changes for other users need no check.
+    passed: Option<PermissionsVersion>,
     /// Canceled watchers whose last events may still be queued.
     revoked: HashSet<i64>,
 }
@@ -41,6 +43,7 @@ impl WatchPermissions {
             user: None,
             auth: Arc::downgrade(&shared.node.auth()),
             next: None,
+            passed: None,
             revoked: HashSet::new(),
         }
     }
@@ -60,6 +63,9 @@ impl WatchPermissions {
 
     /// Notes the user of a new watcher. With a certificate, that can be a new user of the same name.
     pub(crate) fn set_user(&mut self, user: Caller) {
+        if user.username != self.user_name() {
+            self.passed = None;
+        }
         self.user = Some(user);
     }
 
@@ -128,10 +134,8 @@ impl WatchPermissions {
             .as_ref()
             .map_err(Status::clone)
             .and_then(|user| stream_principal(&auth, user));
-        if principal
-            .as_ref()
-            .is_ok_and(|principal| auth.is_root(principal.user))
-        {
+        let name = principal.as_ref().ok().map(|principal| principal.user);
+        if name.is_some_and(|name| auth.is_root(name) || self.has_passed(&auth, name)) {
             return Ok(true);
         }
         let watchers = control.watchers(from, BATCH);
@@ -149,7 +153,16 @@ impl WatchPermissions {
             .last()
             .filter(|_| watchers.len() == BATCH)
             .and_then(|(last, _)| last.checked_add(1));
+        self.passed = name
+            .filter(|_| self.next.is_none())
+            .and_then(|name| auth.permissions_version(name));
         Ok(self.next.is_none())
+    }
+
+    fn has_passed(&self, auth: &AuthSnapshot, user: &str) -> bool {
+        self.passed
+            .as_ref()
+            .is_some_and(|passed| auth.has_same_permissions(user, passed))
     }
 
     /// Returns whether the client must not get a response, because its watcher was canceled. Clients resume from

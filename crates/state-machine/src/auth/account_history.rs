@@ -7,8 +7,7 @@ use crate::auth::{AuthSnapshot, Principal};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use rpds::RedBlackTreeMapSync;
 use support::seeded_bugs::seeded_bug;
 
 support::seeded_bugs::declare! {
@@ -39,9 +38,9 @@ struct Account {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AccountHistory {
     loaded_at: u64,
-    disabled_at: u64,
+    pub(crate) disabled_at: u64,
     /// The users that have changed since `loaded_at`.
-    changed: Arc<BTreeMap<String, Account>>,
+    changed: RedBlackTreeMapSync<String, Account>,
 }
 
 impl PartialEq for AccountHistory {
@@ -77,7 +76,7 @@ impl AccountHistory {
     }
 
     fn set(&mut self, user: &str, account: Account) {
-        Arc::make_mut(&mut self.changed).insert(user.to_owned(), account);
+        self.changed.insert_mut(user.to_owned(), account);
     }
 }
 
@@ -97,7 +96,7 @@ impl AuthSnapshot {
     }
 
     pub(crate) fn note_deletion(&mut self, user: &str) {
-        Arc::make_mut(&mut self.history.changed).remove(user);
+        self.history.changed.remove_mut(user);
     }
 
     pub(crate) fn note_disabling(&mut self) {

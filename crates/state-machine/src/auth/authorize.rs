@@ -3,23 +3,27 @@
 use crate::auth::grants::Access;
 use crate::auth::{AuthSnapshot, Principal};
 use bytes::Bytes;
+use lease::KeySet;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::pb::etcdserverpb::{self as pb, request_op};
 use model::{KeyRange, LeaseId, Rejection, Request};
 
 /// Keys attached to leases. A user needs write permission for all of them to revoke the lease or to attach more keys.
 pub trait LeaseKeys {
-    /// Returns whether `allowed` holds for every key of the lease; true for an unknown lease.
-    fn all_keys(&self, lease: LeaseId, allowed: &mut dyn FnMut(&[u8]) -> bool) -> bool;
+    /// Returns the result of `check` for the keys of the lease. An unknown lease passes, as does one without keys.
+    fn check(&self, lease: LeaseId, check: &KeysCheck<'_>) -> Result<(), Rejection>;
 }
+
+/// Decides about the keys of a lease.
+pub type KeysCheck<'a> = dyn Fn(&KeySet) -> Result<(), Rejection> + 'a;
 
 /// Implementation without attached keys, for requests without leases.
 #[derive(Clone, Copy, Debug)]
 pub struct NoLeases;
 
 impl LeaseKeys for NoLeases {
-    fn all_keys(&self, _: LeaseId, _: &mut dyn FnMut(&[u8]) -> bool) -> bool {
-        true
+    fn check(&self, _: LeaseId, _: &KeysCheck<'_>) -> Result<(), Rejection> {
+        Ok(())
     }
 }
 
@@ -202,16 +206,9 @@ impl AuthSnapshot {
         if lease.0 == 0 || self.require_root_role(principal).is_ok() {
             return Ok(());
         }
-        let mut result = Ok(());
-        let all = leases.all_keys(lease, &mut |key| {
-            result = self.require_key(principal, access, key);
-            result.is_ok()
-        });
-        if all {
-            Ok(())
-        } else {
-            result.and(Err(Rejection::PermissionDenied))
-        }
+        leases.check(lease, &|keys| {
+            self.require(principal, access, |grants| grants.contains_all(keys))
+        })
     }
 
     fn reject_old(&self, principal: Principal<'_>) -> Result<(), Rejection> {

@@ -3,10 +3,12 @@
 
 use crate::auth::key_range_set::{KeyRangeSet, interval};
 use crate::auth::permission_tree::PermissionTree;
+use lease::KeySet;
 use model::KeyRange;
 use model::pb::authpb::permission::Type;
 use model::pb::authpb::{Permission, Role};
 use std::fmt;
+use std::ops::Bound;
 use std::sync::{Arc, Mutex, PoisonError};
 use support::seeded_bugs::seeded_bug;
 
@@ -19,6 +21,12 @@ support::seeded_bugs::declare! {
         ChangeOfRoleIgnored,
         /// The tree of another user decides about a range that ends before it begins.
         TreeOfOtherUser,
+        /// A user who gets a role is missing from its holders.
+        HolderForgotten,
+        /// Permissions count as unchanged although authentication was disabled for a while.
+        DisablingOverlooked,
+        /// The key of a lease at the very end of a granted range is not checked.
+        EndOfRangeSkipped,
     }
 }
 
@@ -78,6 +86,23 @@ impl<'a> Grants<'a> {
     /// Returns whether a key is granted.
     pub(crate) fn contains(self, key: &[u8]) -> bool {
         self.sets().any(|set| set.contains(key))
+    }
+
+    /// Returns whether all keys of a lease are granted. Only looks at the first one in each granted range.
+    #[seeded_bug(GrantBug::EndOfRangeSkipped, Bound::Included(end) => Bound::Excluded(end))]
+    pub(crate) fn contains_all(self, keys: &KeySet) -> bool {
+        let mut next = keys.first();
+        while let Some(key) = next {
+            let Some(granted) = self.sets().find_map(|set| set.at(key)) else {
+                return false;
+            };
+            let Some(end) = granted.end.as_deref() else {
+                return true;
+            };
+            let rest = (Bound::Included(end), Bound::Unbounded);
+            next = keys.range::<[u8], _>(rest).next();
+        }
+        true
     }
 
     /// Returns whether every key of the range is granted. An empty interval reads nothing, but needs a permission for

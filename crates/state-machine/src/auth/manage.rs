@@ -3,7 +3,7 @@
 use crate::auth::grants::{GrantBug, RolePermissions};
 use crate::auth::permission_order;
 use crate::auth::rows::{self, Row};
-use crate::auth::snapshot::{AuthSnapshot, ROOT, UserPermissions};
+use crate::auth::snapshot::{AuthSnapshot, ROOT};
 use crate::auth::store::AuthStore;
 use base64::Engine;
 use base64::alphabet;
@@ -100,7 +100,7 @@ impl AuthStore {
             return Err(Rejection::UserNotFound);
         }
         let snapshot = self.snapshot_mut();
-        snapshot.users.remove(name);
+        snapshot.remove_user(name);
         rows.push(rows::no_user(name));
         snapshot.increment_revision(rows);
         snapshot.note_deletion(name);
@@ -187,12 +187,12 @@ impl AuthStore {
             return Err(Rejection::RoleNotFound);
         }
         let snapshot = self.snapshot_mut();
-        snapshot.roles.remove(name);
+        snapshot.roles.remove_mut(name);
         rows.push(rows::no_role(name));
-        for account in snapshot.users.values_mut() {
-            if let Some(user) = without_role(&account.user, name) {
+        for (holder, user) in snapshot.holders(name) {
+            if let Some(user) = without_role(&user, name) {
                 rows.push(rows::user(&user));
-                *account = Arc::new(UserPermissions::new(user, &snapshot.roles));
+                snapshot.set_user(&holder, user);
             }
         }
         snapshot.increment_revision(rows);
@@ -294,20 +294,17 @@ impl AuthSnapshot {
 
     fn put_user(&mut self, name: &str, user: User, rows: &mut Vec<Row>) {
         rows.push(rows::user(&user));
-        let account = UserPermissions::new(user, &self.roles);
-        self.users.insert(name.to_owned(), Arc::new(account));
+        self.set_user(name, user);
         self.increment_revision(rows);
     }
 
-    #[seeded_bug(GrantBug::ChangeOfRoleIgnored, account.user.roles.iter().any(..) => false)]
+    #[seeded_bug(GrantBug::ChangeOfRoleIgnored, self.set_user(..) => ())]
     fn put_role(&mut self, name: &str, role: Role, rows: &mut Vec<Row>) {
         rows.push(rows::role(&role));
         self.roles
-            .insert(name.to_owned(), Arc::new(RolePermissions::new(role)));
-        for account in self.users.values_mut() {
-            if account.user.roles.iter().any(|held| held == name) {
-                *account = Arc::new(UserPermissions::new(account.user.clone(), &self.roles));
-            }
+            .insert_mut(name.to_owned(), Arc::new(RolePermissions::new(role)));
+        for (holder, user) in self.holders(name) {
+            self.set_user(&holder, user);
         }
         self.increment_revision(rows);
     }

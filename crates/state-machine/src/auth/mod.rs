@@ -27,7 +27,7 @@ mod store;
 mod tokens;
 
 pub use account_history::AccountBug;
-pub use authorize::{LeaseKeys, NoLeases};
+pub use authorize::{KeysCheck, LeaseKeys, NoLeases};
 pub use error::Error;
 pub use grants::GrantBug;
 pub use identity::Identity;
@@ -36,7 +36,7 @@ pub use rows::Row;
 pub use simple::eviction::{EvictionBug, Evictions};
 pub use simple::saved::{Moment, SavedTokens, SavingBug, UnusableTokens};
 pub use simple::sharing::{Round, SharingBug, TokenSharing};
-pub use snapshot::{AuthSnapshot, Credentials, Principal};
+pub use snapshot::{AuthSnapshot, Credentials, PermissionsVersion, Principal};
 pub use status_tokens::STATUS_TOKEN_PREFIX;
 pub use store::AuthStore;
 pub use tokens::{TokenHold, Tokens};

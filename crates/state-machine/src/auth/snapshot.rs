@@ -1,15 +1,15 @@
 //! Permissions of all users at one moment.
 
 use crate::auth::account_history::AccountHistory;
-use crate::auth::grants::{Access, Grants, RecentTrees, RolePermissions, Roles};
+use crate::auth::grants::{Access, GrantBug, Grants, RecentTrees, RolePermissions, Roles};
 use crate::auth::password;
 use bytes::Bytes;
 use model::pb::authpb::User;
 use model::{KeyRange, Rejection, Request};
-use std::collections::BTreeMap;
+use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 use std::fmt;
 use std::ops::Bound;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use support::seeded_bugs::{SeededBug, seeded_bug};
 
 /// Name of the user that must exist, and of the role with every permission.
@@ -39,10 +39,20 @@ pub struct Credentials {
 pub struct AuthSnapshot {
     pub(crate) enabled: bool,
     pub(crate) revision: u64,
-    pub(crate) users: BTreeMap<String, Arc<UserPermissions>>,
-    pub(crate) roles: BTreeMap<String, Arc<RolePermissions>>,
+    pub(crate) users: RedBlackTreeMapSync<String, Arc<UserPermissions>>,
+    pub(crate) roles: RoleMap,
+    /// The name of each role with that of each user who has it.
+    holders: RedBlackTreeSetSync<(String, String)>,
     pub(crate) history: AccountHistory,
     trees: RecentTrees,
+}
+
+type RoleMap = RedBlackTreeMapSync<String, Arc<RolePermissions>>;
+
+/// Identifies the permissions that a user had at one moment, see [`AuthSnapshot::has_same_permissions`].
+pub struct PermissionsVersion {
+    account: Weak<UserPermissions>,
+    revision: u64,
 }
 
 /// A user and the permissions of its roles.
@@ -54,7 +64,7 @@ pub(crate) struct UserPermissions {
 }
 
 impl UserPermissions {
-    pub(crate) fn new(user: User, roles: &BTreeMap<String, Arc<RolePermissions>>) -> UserPermissions {
+    fn new(user: User, roles: &RoleMap) -> UserPermissions {
         UserPermissions {
             is_root: user.roles.iter().any(|role| role == ROOT),
             roles: user
@@ -103,8 +113,9 @@ impl Default for AuthSnapshot {
         AuthSnapshot {
             enabled: false,
             revision: 1,
-            users: BTreeMap::new(),
-            roles: BTreeMap::new(),
+            users: RedBlackTreeMapSync::default(),
+            roles: RoleMap::default(),
+            holders: RedBlackTreeSetSync::default(),
             history: AccountHistory::default(),
             trees: RecentTrees::default(),
         }
@@ -112,6 +123,58 @@ impl Default for AuthSnapshot {
 }
 
 impl AuthSnapshot {
+    /// Adds or replaces a user, with the present permissions of its roles.
+    #[seeded_bug(GrantBug::HolderForgotten, self.holders.insert_mut(..) => ())]
+    pub(crate) fn set_user(&mut self, name: &str, user: User) {
+        let old = self.users.get(name).cloned();
+        let held = old.as_ref().map_or(&[][..], |old| &old.user.roles);
+        // A change adds or removes one role, so only a few differ.
+        let same_start = held.iter().zip(&user.roles).take_while(|(a, b)| a == b).count();
+        let (held, new) = (&held[same_start..], &user.roles[same_start..]);
+        let ends = held.iter().rev().zip(new.iter().rev());
+        let same_end = ends.take_while(|(a, b)| a == b).count();
+        for role in &held[..held.len() - same_end] {
+            if !user.roles.contains(role) {
+                self.holders.remove_mut(&(role.clone(), name.to_owned()));
+            }
+        }
+        for role in &new[..new.len() - same_end] {
+            self.holders.insert_mut((role.clone(), name.to_owned()));
+        }
+        let account = UserPermissions::new(user, &self.roles);
+        self.users.insert_mut(name.to_owned(), Arc::new(account));
+    }
+
+    pub(crate) fn remove_user(&mut self, name: &str) {
+        self.set_user(name, User::default());
+        self.users.remove_mut(name);
+    }
+
+    /// Returns the users that have a role, ordered by their names.
+    pub(crate) fn holders(&self, role: &str) -> Vec<(String, User)> {
+        let pairs = self.holders.range((role.to_owned(), String::new())..);
+        pairs
+            .take_while(|(held, _)| held == role)
+            .filter_map(|(_, name)| Some((name.clone(), self.users.get(name)?.user.clone())))
+            .collect()
+    }
+
+    /// Returns the version of a user's permissions; `None` for an unknown user, and while authentication is disabled.
+    pub fn permissions_version(&self, user: &str) -> Option<PermissionsVersion> {
+        let account = self.users.get(user).filter(|_| self.enabled)?;
+        Some(PermissionsVersion {
+            account: Arc::downgrade(account),
+            revision: self.revision,
+        })
+    }
+
+    /// Returns whether a user is known to have had the same permissions at all times since an `earlier` version.
+    #[seeded_bug(GrantBug::DisablingOverlooked, self.history.disabled_at => 0)]
+    pub fn has_same_permissions(&self, user: &str, earlier: &PermissionsVersion) -> bool {
+        let is_same = |account| std::ptr::eq(Arc::as_ptr(account), earlier.account.as_ptr());
+        self.users.get(user).is_some_and(is_same) && earlier.revision >= self.history.disabled_at
+    }
+
     /// Returns whether authentication is enabled.
     pub fn is_enabled(&self) -> bool {
         self.enabled
@@ -175,7 +238,7 @@ impl AuthSnapshot {
     /// ones even if the costs differ.
     pub fn dummy_hash(&self, name: &str) -> Bytes {
         let next = (Bound::Excluded(name), Bound::Unbounded);
-        let users = self.users.range::<str, _>(next).chain(&self.users);
+        let users = self.users.range::<str, _>(next).chain(self.users.iter());
         let cost = users
             .map(|(_, account)| &account.user.password)
             .find_map(password::cost);
@@ -274,7 +337,7 @@ impl AuthSnapshot {
         self.require(principal, access, |grants| grants.contains(key))
     }
 
-    fn require(
+    pub(crate) fn require(
         &self,
         principal: Principal<'_>,
         access: Access,

@@ -3,7 +3,6 @@
 use crate::auth::account_history::AccountHistory;
 use crate::auth::grants::RolePermissions;
 use crate::auth::rows::{self, Stored};
-use crate::auth::snapshot::UserPermissions;
 use crate::auth::{AuthSnapshot, Error, Row, Tokens};
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
@@ -42,14 +41,14 @@ impl AuthStore {
                 Stored::Revision(revision) => snapshot.revision = revision,
                 Stored::User(name, user) => users.push((name, user)),
                 Stored::Role(name, role) => {
-                    snapshot.roles.insert(name, Arc::new(RolePermissions::new(role)));
+                    snapshot
+                        .roles
+                        .insert_mut(name, Arc::new(RolePermissions::new(role)));
                 }
             }
         }
         for (name, user) in users {
-            snapshot
-                .users
-                .insert(name, Arc::new(UserPermissions::new(user, &snapshot.roles)));
+            snapshot.set_user(&name, user);
         }
         snapshot.history = AccountHistory::loaded(snapshot.revision);
         Ok(AuthStore {
@@ -189,7 +188,7 @@ impl AuthStore {
         })
     }
 
-    /// Returns the current state for modification. Copies it if readers still use it.
+    /// Returns the current state for modification. Readers keep the state that they have.
     pub(crate) fn snapshot_mut(&mut self) -> &mut AuthSnapshot {
         Arc::make_mut(&mut self.snapshot)
     }

@@ -5,7 +5,7 @@ use model::pb::authpb::{Permission, permission::Type};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LeaseId, LogIndex, Rejection, Request};
 use pb::{request_op, request_op::Request as Op};
-use state_machine::auth::{AuthSnapshot, AuthStore, LeaseKeys, NoLeases, Principal, Tokens};
+use state_machine::auth::{AuthSnapshot, AuthStore, KeysCheck, LeaseKeys, NoLeases, Principal, Tokens};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,8 +13,11 @@ use std::time::Duration;
 struct OneLease;
 
 impl LeaseKeys for OneLease {
-    fn all_keys(&self, lease: LeaseId, allowed: &mut dyn FnMut(&[u8]) -> bool) -> bool {
-        lease != LeaseId(1) || allowed(b"leased")
+    fn check(&self, lease: LeaseId, check: &KeysCheck<'_>) -> Result<(), Rejection> {
+        match lease {
+            LeaseId(1) => check(&[b"leased"[..].into()].into()),
+            _ => Ok(()),
+        }
     }
 }
 

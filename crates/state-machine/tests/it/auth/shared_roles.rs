@@ -2,8 +2,8 @@
 
 use model::pb::authpb::Permission;
 use model::pb::etcdserverpb as pb;
-use model::{KeyRange, LogIndex, Request};
-use state_machine::auth::{AuthStore, Principal, Tokens};
+use model::{KeyRange, LeaseId, LogIndex, Rejection, Request};
+use state_machine::auth::{AuthStore, KeysCheck, LeaseKeys, Principal, Tokens};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,6 +49,19 @@ fn new_store() -> AuthStore {
     apply(&mut store, grant_role("root", "root"));
     apply(&mut store, Request::AuthEnable(pb::AuthEnableRequest {}));
     store
+}
+
+/// A lease has the keys whose bits are set in its ID.
+struct Leases;
+
+fn attached(lease: i64) -> impl Iterator<Item = usize> {
+    (0..KEYS.len()).filter(move |key| (lease >> key) & 1 == 1)
+}
+
+impl LeaseKeys for Leases {
+    fn check(&self, lease: LeaseId, check: &KeysCheck<'_>) -> Result<(), Rejection> {
+        check(&attached(lease.0).map(|key| KEYS[key].as_bytes().into()).collect())
+    }
 }
 
 #[derive(Default)]
@@ -115,6 +128,12 @@ impl Model {
         })
     }
 
+    fn readable(&self, user: &str) -> Vec<usize> {
+        (0..KEYS.len())
+            .filter(|key| self.allows(user, READ, *key))
+            .collect()
+    }
+
     fn check(&self, store: &AuthStore, user: &str) {
         let auth = store.snapshot();
         let principal = Principal {
@@ -122,6 +141,13 @@ impl Model {
             revision: auth.revision(),
         };
         let readable = auth.readable(principal, &KeyRange::all()).unwrap_or_default();
+        for lease in 1..1 << KEYS.len() {
+            let may_renew = auth.authorize_keep_alive(principal, LeaseId(lease), &Leases);
+            assert_eq!(
+                may_renew.is_ok(),
+                attached(lease).all(|key| self.allows(user, WRITE, key))
+            );
+        }
         for (access, parts) in [(READ, readable), (WRITE, auth.writable(user))] {
             let passes = |range: &KeyRange| match access {
                 READ => auth.require_read(principal, range).is_ok(),
@@ -147,7 +173,22 @@ fn compare_with_model() {
     for seed in 0..20 {
         let (mut store, mut model, mut random) = (new_store(), Model::default(), SplitMix64(seed));
         for _ in 0..60 {
+            let user = random.pick(&USERS);
+            let before = (
+                store.snapshot().permissions_version(user).unwrap(),
+                model.readable(user),
+            );
+            assert!(store.snapshot().has_same_permissions(user, &before.0));
             model.change(&mut store, &mut random);
+            let was_disabled = random.below(10) == 0;
+            if was_disabled {
+                apply(&mut store, Request::AuthDisable(pb::AuthDisableRequest {}));
+                assert!(store.snapshot().permissions_version(user).is_none());
+                apply(&mut store, Request::AuthEnable(pb::AuthEnableRequest {}));
+            }
+            if store.snapshot().has_same_permissions(user, &before.0) {
+                assert!(!was_disabled && before.1 == model.readable(user));
+            }
             USERS.iter().for_each(|user| model.check(&store, user));
         }
     }
@@ -156,6 +197,18 @@ fn compare_with_model() {
 #[test]
 fn users_may_access_exactly_the_keys_of_their_roles() {
     compare_with_model();
+}
+
+/// Fault: each change for one tenant makes the streams of all others check their watchers.
+#[test]
+fn a_change_of_another_user_or_role_keeps_the_version_of_permissions() {
+    let mut store = new_store();
+    apply(&mut store, grant_role("ada", "one"));
+    let version = store.snapshot().permissions_version("ada").unwrap();
+    apply(&mut store, grant_role("bob", "two"));
+    Model::default().toggle_permission(&mut store, "two", &mut SplitMix64(1));
+    assert!(store.snapshot().has_same_permissions("ada", &version));
+    assert!(!store.snapshot().has_same_permissions("eve", &version));
 }
 
 support::seeded_bugs::test_detection!(
