@@ -4,31 +4,51 @@ use icu_properties::props::{EnumeratedProperty, GeneralCategory, GeneralCategory
 
 /// Formats bytes like `%q`: escapes everything but printable text, and bytes that are not UTF-8 as `\x..`.
 pub fn quote(bytes: &[u8]) -> String {
-    let mut out = String::from('"');
+    let mut out = String::with_capacity(bytes.len() + 2);
+    out.push('"');
     for chunk in bytes.utf8_chunks() {
-        for c in chunk.valid().chars() {
-            match c {
-                '"' => out += "\\\"",
-                '\\' => out += "\\\\",
-                '\x07' => out += "\\a",
-                '\x08' => out += "\\b",
-                '\x0c' => out += "\\f",
-                '\n' => out += "\\n",
-                '\r' => out += "\\r",
-                '\t' => out += "\\t",
-                '\x0b' => out += "\\v",
-                c if is_printable(c) => out.push(c),
-                c if c < ' ' || c == '\x7f' => out += &format!("\\x{:02x}", c as u32),
-                c if (c as u32) < 0x10000 => out += &format!("\\u{:04x}", c as u32),
-                c => out += &format!("\\U{:08x}", c as u32),
+        let mut rest = chunk.valid();
+        while !rest.is_empty() {
+            let is_plain = |byte: &u8| matches!(byte, b' '..=b'~') && !matches!(byte, b'"' | b'\\');
+            let (plain, other) = rest.split_at(rest.bytes().take_while(is_plain).count());
+            out += plain;
+            let mut chars = other.chars();
+            if let Some(c) = chars.next() {
+                push_char(&mut out, c);
             }
+            rest = chars.as_str();
         }
         for byte in chunk.invalid() {
-            out += &format!("\\x{byte:02x}");
+            push_code(&mut out, 'x', u32::from(*byte), 2);
         }
     }
     out.push('"');
     out
+}
+
+fn push_char(out: &mut String, c: char) {
+    match c {
+        '"' => *out += "\\\"",
+        '\\' => *out += "\\\\",
+        '\x07' => *out += "\\a",
+        '\x08' => *out += "\\b",
+        '\x0c' => *out += "\\f",
+        '\n' => *out += "\\n",
+        '\r' => *out += "\\r",
+        '\t' => *out += "\\t",
+        '\x0b' => *out += "\\v",
+        ..' ' | '\x7f' => push_code(out, 'x', c.into(), 2),
+        c if is_printable(c) => out.push(c),
+        ..'\u{10000}' => push_code(out, 'u', c.into(), 4),
+        c => push_code(out, 'U', c.into(), 8),
+    }
+}
+
+/// Most bytes of a binary value come here, and `write!` takes several times as long.
+fn push_code(out: &mut String, letter: char, code: u32, digits: u32) {
+    out.extend(['\\', letter]);
+    let digit = |place: u32| char::from_digit((code >> (4 * place)) & 0xf, 16);
+    out.extend((0..digits).rev().filter_map(digit));
 }
 
 fn is_printable(c: char) -> bool {
@@ -122,6 +142,7 @@ mod tests {
             (&b"plain"[..], r#""plain""#),
             (b"a\"b\\c", r#""a\"b\\c""#),
             (b"\x00\x07\n\x7f", r#""\x00\a\n\x7f""#),
+            ("\u{e0001}~".as_bytes(), r#""\U000e0001~""#),
             (b"\xff\xc3\xa9", r#""\xffé""#),
             (
                 "\u{a0}\u{200b}\u{1f600}e\u{301}".as_bytes(),
