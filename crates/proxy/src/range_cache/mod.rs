@@ -5,7 +5,10 @@
 //! of the key, because permissions differ. The maximum age also covers changes of permissions, compactions, and writes that
 //! do not pass through this proxy.
 
+mod index;
+
 use bytes::Bytes;
+use index::StemIndex;
 use lru::LruCache;
 use model::KeyRange;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse};
@@ -25,9 +28,18 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Number of writes that are remembered for reads that overlap with them.
 const WRITES_MAX: usize = 256;
 
+support::seeded_bugs::declare! {
+    /// Bugs that the test with random reads and writes must find.
+    pub enum CacheBug {
+        /// A write leaves the responses for wider ranges in the cache.
+        WiderRangesKept,
+    }
+}
+
 /// The cache. Times are since any fixed moment.
 pub struct RangeCache {
     entries: LruCache<CacheKey, Entry>,
+    index: StemIndex,
     bytes: usize,
     /// Ranges of the last writes.
     writes: VecDeque<KeyRange>,
@@ -74,6 +86,7 @@ impl Default for RangeCache {
         RangeCache {
             // `insert` evicts, because it also limits the bytes.
             entries: LruCache::unbounded(),
+            index: StemIndex::default(),
             bytes: 0,
             writes: VecDeque::new(),
             writes_total: 0,
@@ -132,11 +145,12 @@ impl RangeCache {
         }
         self.remove(&key);
         while self.entries.len() >= ENTRIES_MAX || self.bytes + bytes > BYTES_MAX {
-            let Some((_, oldest)) = self.entries.pop_lru() else {
+            let Some((oldest, _)) = self.entries.peek_lru() else {
                 break;
             };
-            self.bytes -= oldest.bytes;
+            self.remove(&oldest.clone());
         }
+        self.index.insert(&range, key.clone());
         self.bytes += bytes;
         let entry = Entry {
             response: response.encode_to_vec().into(),
@@ -148,14 +162,13 @@ impl RangeCache {
     }
 
     /// Removes the responses that a write may have changed. Call when the write has ended.
-    ///
-    /// Compares the range with all entries: some microseconds, if the cache is full.
     pub fn invalidate(&mut self, written: KeyRange) {
-        let affected = self
-            .entries
-            .iter()
-            .filter(|(_, entry)| intersects(&entry.range, &written));
-        let keys: Vec<CacheKey> = affected.map(|(key, _)| key.clone()).collect();
+        let is_affected = |key: &&CacheKey| {
+            let entry = self.entries.peek(*key);
+            entry.is_some_and(|entry| intersects(&entry.range, &written))
+        };
+        let candidates = self.index.candidates(&written).into_iter();
+        let keys: Vec<CacheKey> = candidates.filter(is_affected).cloned().collect();
         for key in &keys {
             self.remove(key);
         }
@@ -183,6 +196,7 @@ impl RangeCache {
     fn remove(&mut self, key: &CacheKey) {
         if let Some(entry) = self.entries.pop(key) {
             self.bytes -= entry.bytes;
+            self.index.remove(&entry.range, key);
         }
     }
 }

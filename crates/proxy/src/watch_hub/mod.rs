@@ -136,6 +136,20 @@ impl WatchHub {
         Some((interest.request(shared.next), interest.caller().clone()))
     }
 
+    /// Returns the upstream watch after `previous`, or else the first one.
+    pub(crate) fn upstream_after(&self, previous: u64) -> Option<u64> {
+        let mut later = self.shared.range(previous + 1..).chain(&self.shared);
+        later.next().map(|(id, _)| *id)
+    }
+
+    /// Returns the upstream watches that would resume before the newest known revision, and so could meet a compaction.
+    pub fn outdated_upstream_watches(&self) -> Vec<u64> {
+        let revisions = self.shared.values().map(|shared| shared.header.revision);
+        let newest = revisions.fold(self.newest, i64::max);
+        let outdated = self.shared.iter().filter(|(_, shared)| shared.next <= newest);
+        outdated.map(|(id, _)| *id).collect()
+    }
+
     /// Sets the newest revision that clients have read or written.
     pub fn set_newest_revision(&mut self, revision: i64) {
         self.newest = revision;

@@ -3,6 +3,7 @@
 //! Each upstream watch has a stream of its own. A server reports progress for a whole stream, and only when all its
 //! watches have caught up: on a shared stream, one watch would delay the reports of all others.
 
+mod keep_up;
 pub(crate) mod memory;
 pub(crate) mod outage;
 mod queue;
@@ -25,7 +26,6 @@ use queue::QueueMemory;
 use rpc_client::{Continuity, ProgressCheck};
 use std::collections::HashMap;
 use std::marker::PhantomData;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
@@ -40,8 +40,7 @@ use tonic_prost::{ProstDecoder, ProstEncoder};
 const PAUSE: Duration = Duration::from_millis(100);
 /// Time after which a request for progress is repeated. Members ignore it until the watch has caught up.
 const PROGRESS_RETRY: Duration = Duration::from_secs(1);
-/// Time that each upstream watch adds to the interval of the regular requests for progress, if there are many. It limits
-/// these requests to 1,000 per second.
+/// Time that each upstream watch adds to that, if there are many. It limits the repeated requests to 1,000 per second.
 const PROGRESS_SPACING: Duration = Duration::from_millis(1);
 
 /// The watches of all clients.
@@ -55,6 +54,14 @@ struct State {
     hub: WatchHub,
     streams: HashMap<u64, StreamState>,
     tasks: HashMap<u64, UpstreamTask>,
+}
+
+impl State {
+    fn request_progress(&self, id: u64) {
+        if let Some(upstream) = self.tasks.get(&id) {
+            upstream.progress.notify_one();
+        }
+    }
 }
 
 /// Task that receives the responses of an upstream watch.
@@ -79,9 +86,9 @@ struct StreamState {
 }
 
 impl Watches {
-    /// Creates an empty set of watches.
+    /// Creates an empty set of watches. Needs a runtime.
     pub(crate) fn new(upstream: Arc<Upstream>, namespace: Namespace) -> Arc<Watches> {
-        Arc::new(Watches {
+        let watches = Arc::new(Watches {
             upstream,
             namespace,
             state: Mutex::new(State {
@@ -89,7 +96,9 @@ impl Watches {
                 streams: HashMap::new(),
                 tasks: HashMap::new(),
             }),
-        })
+        });
+        tokio::spawn(keep_up::run(Arc::downgrade(&watches)));
+        watches
     }
 
     /// Returns the number of coalesced watchers, and that of coalesced events since the last call.
@@ -172,11 +181,7 @@ impl Watches {
                         let task = tokio::spawn(self.clone().follow(id, progress.clone())).abort_handle();
                         state.tasks.insert(id, UpstreamTask { task, progress });
                     }
-                    Action::RequestProgress(id) => {
-                        if let Some(upstream) = state.tasks.get(&id) {
-                            upstream.progress.notify_one();
-                        }
-                    }
+                    Action::RequestProgress(id) => state.request_progress(id),
                     Action::Close(id) => {
                         if let Some(upstream) = state.tasks.remove(&id) {
                             upstream.task.abort();
@@ -269,18 +274,11 @@ impl Watches {
         let mut fragments: Option<WatchResponse> = None;
         let mut check = ProgressCheck::default();
         let mut awaits_progress = false;
-        let mut progress_due = pin!(tokio::time::sleep(self.progress_interval()));
         loop {
             let response = tokio::select! {
                 response = responses.message() => Some(response),
                 () = progress.notified(), if check.is_reliable() => None,
                 () = async { tokio::time::sleep(self.paced(PROGRESS_RETRY)).await }, if awaits_progress => None,
-                // A quiet watch must keep up with the cluster's revision, or it cannot resume after a compaction.
-                () = &mut progress_due, if check.is_reliable() => {
-                    progress_due.as_mut().reset(Instant::now() + self.progress_interval());
-                    wants_progress.notify_one();
-                    continue;
-                }
             };
             let Some(response) = response else {
                 wants_progress.notify_one();
@@ -310,11 +308,6 @@ impl Watches {
                 self.deliver(id, response);
             }
         }
-    }
-
-    /// Returns the time until the next regular request for progress.
-    fn progress_interval(&self) -> Duration {
-        self.paced(ProgressCheck::INTERVAL)
     }
 
     /// Stretches the pause between two requests for progress if there are many watches.

@@ -7,6 +7,7 @@ use proptest::prelude::*;
 use proxy::RangeCache;
 use proxy::range_cache::{CacheKey, MAX_AGE};
 use std::time::Duration;
+use support::SplitMix64;
 
 fn request(key: &'static str, end: &'static str) -> RangeRequest {
     RangeRequest {
@@ -65,6 +66,45 @@ proptest! {
         }
     }
 }
+
+/// Compares the cache with a list of all reads, for keys that are prefixes of each other.
+fn write_random_ranges() {
+    const KEYS: [&str; 11] = ["a", "a/", "a/a", "a/ab", "a/b", "a0", "aa", "ab", "b", "b/a", "c"];
+    let random = &mut SplitMix64(1);
+    let mut pick = || {
+        let end = random.pick(&KEYS);
+        request(random.pick(&KEYS), random.pick(&["", "", "\0", end, end]))
+    };
+    let range = |request: &RangeRequest| KeyRange::new(request.key.clone(), request.range_end.clone());
+    for _ in 0..500 {
+        let (mut cache, reads) = (RangeCache::default(), [(); 12].map(|()| pick()));
+        for read in &reads {
+            cache.insert(key(read), read, &response(0), cache.begin_read(Duration::ZERO, 0));
+        }
+        let written = range(&pick());
+        cache.invalidate(written.clone());
+        for read in reads
+            .iter()
+            .filter(|read| !range(read).is_empty() && !written.is_empty())
+        {
+            let is_changed =
+                |key: &&str| range(read).contains(key.as_bytes()) && written.contains(key.as_bytes());
+            let is_kept = cache.get(&key(read), Duration::ZERO).is_some();
+            assert_ne!(is_kept, KEYS.iter().any(is_changed), "{read:?} {written:?}");
+        }
+    }
+}
+
+#[test]
+fn a_write_removes_exactly_the_responses_that_it_may_change() {
+    write_random_ranges();
+}
+
+support::seeded_bugs::test_detection!(
+    random_ranges_find_each_seeded_bug,
+    proxy::range_cache::CacheBug,
+    || { std::panic::catch_unwind(write_random_ranges).is_err() }
+);
 
 /// Fault: a write through another proxy, or a revoked permission, never reaches the clients.
 #[test]
