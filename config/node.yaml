@@ -236,7 +236,7 @@ storage:
   # Storage engine: rocksdb, fjall (written in Rust), or memory, which loses all data when the process exits.
   backend: rocksdb
   # Memory limit for caches and unflushed writes combined. RocksDB uses only as much as the data needs. 0 means 25% of the
-  # machine's or container's memory. For fjall, the default is capped at 96 MiB.
+  # machine's or container's memory.
   memory-bytes: 0
 # Directory for the Raft log. Use a dedicated disk if other writes slow it down. Defaults to <data-dir>/member/wal.
 wal-dir: ""

@@ -15,8 +15,6 @@ pub const DEFAULT_NAME: &str = ROCKSDB.name;
 const ROCKSDB: Engine = Engine {
     title: "RocksDB",
     grows_on_demand: true,
-    #[cfg(feature = "rocksdb")]
-    reservable_bytes: storage_rocksdb::reservable_bytes,
     is_immutable: |file| file.extension().is_some_and(|extension| extension == "sst"),
     ..Engine::new("rocksdb", ROCKSDB_CODE)
 };

@@ -15,7 +15,8 @@ pub type OpenFn = fn(&Path, OpenOptions) -> Result<Arc<dyn Backend>>;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct OpenOptions {
-    /// Memory for caches and unflushed writes together. A member takes it from `--storage-memory-bytes`.
+    /// Memory for caches and unflushed writes together. A member passes the part of `--storage-memory-bytes` that its row
+    /// cache leaves.
     pub memory_bytes: u64,
     /// Number of files that may be open at the same time.
     pub open_files_max: u16,
@@ -32,6 +33,15 @@ impl Default for OpenOptions {
             shares_disk: true,
         }
     }
+}
+
+/// Memory limits in bytes. They can overlap if the engine gives way to the row cache.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MemoryShares {
+    /// For [`OpenOptions::memory_bytes`].
+    pub engine: u64,
+    /// For the row cache.
+    pub row_cache: usize,
 }
 
 /// How to get a built-in engine that was left out of the build.
@@ -58,9 +68,8 @@ pub struct Engine {
     pub(crate) title: &'static str,
     pub(crate) code: Code,
     pub(crate) is_durable: bool,
-    /// Whether it takes less memory than its limit while the store is small.
+    /// Whether it takes less memory than its limit while the store is small, and leaves room as the row cache grows.
     pub(crate) grows_on_demand: bool,
-    pub(crate) reservable_bytes: fn(usize) -> usize,
     pub(crate) is_immutable: fn(&Path) -> bool,
 }
 
@@ -73,7 +82,6 @@ impl Engine {
             code,
             is_durable: true,
             grows_on_demand: false,
-            reservable_bytes: |_| 0,
             is_immutable: |_| false,
         }
     }
@@ -101,17 +109,16 @@ impl Engine {
         }
     }
 
-    /// Returns the memory limit for a store that may have `share` bytes at most, if no setting names one.
-    pub fn default_memory_bytes(self, share: u64) -> u64 {
-        match self.grows_on_demand {
-            true => share,
-            false => share.min(FIXED_MEMORY_BYTES),
-        }
-    }
-
-    /// Returns how much of its memory limit the engine gives up for a cache of the caller.
-    pub fn reservable_bytes(self, memory_bytes: u64) -> usize {
-        (self.reservable_bytes)(usize::try_from(memory_bytes).unwrap_or(usize::MAX))
+    /// Divides the `configured` memory of a store, or else its `default`, between the engine and the row cache.
+    pub fn divide_memory(self, configured: Option<u64>, default: u64) -> MemoryShares {
+        let all = configured.unwrap_or(default);
+        let row_cache = storage::reservable_bytes(usize::try_from(all).unwrap_or(usize::MAX));
+        let engine = match configured {
+            _ if self.grows_on_demand => all,
+            Some(_) => all - row_cache as u64,
+            None => (all - row_cache as u64).min(FIXED_MEMORY_BYTES),
+        };
+        MemoryShares { engine, row_cache }
     }
 
     /// Returns whether the engine never writes to this file again, so that a link can stand in for a copy.
@@ -142,5 +149,17 @@ impl PartialEq for Engine {
 impl fmt::Debug for Engine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name)
+    }
+}
+
+#[cfg(test)]
+#[test]
+fn every_engine_gets_a_row_cache_within_the_limit() {
+    for engine in crate::built_in::ENGINES {
+        for (configured, limit) in [(None, 1 << 30), (Some(32 << 20), 32 << 20)] {
+            let shares = engine.divide_memory(configured, 1 << 30);
+            let apart = u64::from(!engine.grows_on_demand) * shares.row_cache as u64;
+            assert!(shares.row_cache as u64 >= limit / 2 && shares.engine + apart <= limit);
+        }
     }
 }

@@ -11,6 +11,5 @@ mod list;
 mod tests;
 
 pub use built_in::{BUILT_IN_NAMES, DEFAULT_NAME};
-pub use engine::{Engine, Missing};
-pub use engine::{OpenFn, OpenOptions};
+pub use engine::{Engine, MemoryShares, Missing, OpenFn, OpenOptions};
 pub use list::{Engines, NameError};

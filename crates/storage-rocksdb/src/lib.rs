@@ -21,5 +21,4 @@ mod tables;
 mod verify;
 
 pub use engine::open;
-pub use memory::reservable_bytes;
 pub use options::Options;

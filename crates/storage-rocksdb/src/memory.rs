@@ -112,7 +112,11 @@ impl Memory {
         let for_writes = (written / WRITTEN_DIVISOR).min(WRITE_BUFFERS_BYTES_MAX) * WRITE_BUFFERS_DIVISOR;
         let for_files = bytes_for_files(self.files_bytes.load(Relaxed));
         let wanted = for_files.max(for_writes).min(self.limit);
-        let left = self.limit - self.reserved.load(Relaxed).min(reservable_bytes(self.limit));
+        let left = self.limit
+            - self
+                .reserved
+                .load(Relaxed)
+                .min(storage::reservable_bytes(self.limit));
         // Clones refer to the same cache.
         self.cache.clone().set_capacity(wanted.min(left));
         self.write_buffers
@@ -126,12 +130,6 @@ fn bytes_for_files(files_bytes: usize) -> usize {
 
 fn write_buffers_bytes(memory: usize) -> usize {
     (memory / WRITE_BUFFERS_DIVISOR).min(WRITE_BUFFERS_BYTES_MAX)
-}
-
-/// Returns how much of [`Options::memory_bytes`](crate::Options::memory_bytes) the engine gives up for a cache of the
-/// caller. Memtables, indexes and filters need the rest.
-pub fn reservable_bytes(memory_bytes: usize) -> usize {
-    memory_bytes - (memory_bytes / 2).min(128 * MIB).max(memory_bytes / 8)
 }
 
 #[cfg(test)]

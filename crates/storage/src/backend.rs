@@ -124,6 +124,13 @@ pub trait Backend: Send + Sync + 'static {
     }
 }
 
+/// Returns the part of a store's memory that the caller may use for its cache of rows. The engine needs the rest for
+/// unflushed writes, indexes and filters.
+#[doc(hidden)]
+pub fn reservable_bytes(memory_bytes: usize) -> usize {
+    memory_bytes - (memory_bytes / 2).min(128 << 20).max(memory_bytes / 8)
+}
+
 /// Receives the position of a key among those that were asked for, and its value.
 pub type ValueVisitor<'a> = dyn FnMut(usize, Result<Option<&[u8]>>) + 'a;
 

@@ -13,7 +13,7 @@ pub mod faulty;
 pub mod memory;
 pub mod rows;
 
-pub use backend::{Backend, Cursor, Error, Result, Sizes, Snapshot, ValueVisitor};
+pub use backend::{Backend, Cursor, Error, Result, Sizes, Snapshot, ValueVisitor, reservable_bytes};
 pub use batch::{Batch, Op};
 pub use error_kind::ErrorKind;
 pub use failstop::FailStop;

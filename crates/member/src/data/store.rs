@@ -4,7 +4,7 @@ use crate::process::system_memory;
 use config::Config;
 use node::StoreOpener;
 use std::sync::Arc;
-use storage_engines::OpenOptions;
+use storage_engines::{MemoryShares, OpenOptions};
 
 /// Returns an opener for the configured engine, which keeps at most `open_files_max` files open. Fails early if this
 /// build does not contain the engine.
@@ -19,7 +19,7 @@ pub(crate) fn opener(config: &Config, open_files_max: u16) -> anyhow::Result<Sto
         );
     }
     let mut options = OpenOptions::default();
-    (options.memory_bytes, options.open_files_max) = (memory_bytes(config), open_files_max);
+    (options.memory_bytes, options.open_files_max) = (memory(config).engine, open_files_max);
     Ok(Arc::new(move |dir| engine.open(dir, options)))
 }
 
@@ -80,18 +80,11 @@ pub(crate) fn free_bytes(config: &Config) -> impl Fn() -> Option<u64> + use<> {
     }
 }
 
-/// Returns the size of the row cache, which is as much as the engine gives up of its own memory.
-pub(crate) fn row_cache_bytes(config: &Config) -> usize {
-    config.engine.reservable_bytes(memory_bytes(config))
-}
-
-/// Returns the configured limit, or its default.
-fn memory_bytes(config: &Config) -> u64 {
-    let share = (system_memory::available() as u64 / 4).max(32 << 20);
-    match config.storage_memory_bytes {
-        0 => config.engine.default_memory_bytes(share),
-        bytes => bytes,
-    }
+/// Returns the memory limits of the engine and the row cache.
+pub(crate) fn memory(config: &Config) -> MemoryShares {
+    let configured = Some(config.storage_memory_bytes).filter(|bytes| *bytes > 0);
+    let default = (system_memory::available() as u64 / 4).max(32 << 20);
+    config.engine.divide_memory(configured, default)
 }
 
 #[cfg(test)]
