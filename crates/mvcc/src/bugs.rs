@@ -37,6 +37,8 @@ support::seeded_bugs::declare! {
         RevisionLoadedInPart,
         /// A chain in memory that ends with a creation counts as proof that the key did not exist before.
         CreationEndsSearch,
+        /// The history of a few keys continues before the compacted revision.
+        ChainsFollowedIntoCompaction,
     }
 }
 

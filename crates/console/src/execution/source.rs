@@ -213,7 +213,7 @@ impl<V: Borrow<View> + Send + Sync> Source for V {
         let part = match read.range {
             KeyRange::Single(key) if !wanted(key) => return Ok(None),
             KeyRange::Single(key) => view.key_history(key, read.before, HISTORY_ROWS, READ_BYTES)?,
-            _ => view.history_before(read.before, HISTORY_ROWS, READ_BYTES, &wanted)?,
+            _ => view.history_before(read.range, read.before, HISTORY_ROWS, READ_BYTES, &wanted)?,
         };
         for change in part.changes {
             let at = RevisionKey {
@@ -240,7 +240,7 @@ impl<V: Borrow<View> + Send + Sync> Source for V {
             false
         };
         let view = self.borrow();
-        let part = view.history_before(read.before, HISTORY_ROWS, READ_BYTES, &wanted)?;
+        let part = view.history_before(read.range, read.before, HISTORY_ROWS, READ_BYTES, &wanted)?;
         state.into_inner().1.map(|()| part.next)
     }
 
@@ -250,13 +250,13 @@ impl<V: Borrow<View> + Send + Sync> Source for V {
         visit: &mut dyn FnMut(&[u8], usize) -> Result<()>,
     ) -> Result<Option<RevisionKey>> {
         let mut result = Ok(());
-        let next = self
-            .borrow()
-            .old_versions_before(read.before, READ_BYTES, &mut |key, bytes| {
-                if result.is_ok() {
-                    result = visit(key, bytes);
-                }
-            })?;
+        let next =
+            self.borrow()
+                .old_versions_before(read.range, read.before, READ_BYTES, &mut |key, bytes| {
+                    if result.is_ok() {
+                        result = visit(key, bytes);
+                    }
+                })?;
         result.map(|()| next)
     }
 

@@ -25,6 +25,9 @@ use support::seeded_bugs::seeded_bug;
 /// Rows of one key that a lookup passes before it opens a cursor at the wanted revision instead.
 const PASSED_ROWS_MAX: usize = 8;
 
+/// Usual distances between two landmarks after the wanted revision at which the search for an entry point begins.
+const GUESS_LANDMARKS: i64 = 2;
+
 /// Links in memory that cost about as much as a search for an entry point.
 const LINKS_FOLLOWED_MAX: usize = 24;
 
@@ -124,7 +127,11 @@ impl<'a> KeyHistory<'a> {
         if let Some(first) = self.first_change_after(last, revision) {
             return Ok(Some(first));
         }
-        let entry = self.oldest_from(fields.key, first_key_of(revision.next()))?;
+        let from = first_key_of(revision.next());
+        if existed && let Some(entry) = self.oldest_near(&fields, from)? {
+            return Ok(Some(entry));
+        }
+        let entry = self.oldest_from(fields.key, from)?;
         Ok(entry.or((existed || !newest.is_live()).then_some(last)))
     }
 
@@ -191,6 +198,39 @@ impl<'a> KeyHistory<'a> {
         Ok(replaced_in(at, &LogRow::parse(&record)?)?.map(|replaced| replaced.at))
     }
 
+    /// Like [`KeyHistory::oldest_from`], if that entry point is where it would be had the key changed at a steady rate.
+    /// Reaching it from a later one costs a fraction of a step backward in an LSM tree.
+    fn oldest_near(&mut self, newest: &Fields<'_>, from: RevisionKey) -> Result<Option<RevisionKey>> {
+        let spacing = (newest.modified - newest.create) / (newest.version / LANDMARK_INTERVAL).max(1);
+        let start = from
+            .main
+            .0
+            .saturating_add(spacing.saturating_mul(GUESS_LANDMARKS));
+        if start >= newest.modified {
+            return Ok(None);
+        }
+        let last = version_key::encode(newest.key, from);
+        let cursor = self.seek(&version_key::encode(newest.key, first_key_of(Revision(start))))?;
+        let mut oldest = None;
+        for _ in 0..PASSED_ROWS_MAX {
+            match cursor.next()? {
+                Some((row_key, _)) if row_key <= &last[..] => oldest = Some(version_key::revision(row_key)?),
+                _ => return Ok(oldest),
+            }
+        }
+        Ok(None)
+    }
+
+    fn seek(&mut self, row_key: &[u8]) -> Result<&mut Box<dyn Cursor + 'a>> {
+        self.reads += 1;
+        let cursor = match &mut self.versions {
+            Some(cursor) => cursor,
+            none => none.insert(self.snapshot.scan(ColumnFamily::Versions, ALL_ROWS)?),
+        };
+        cursor.seek(row_key)?;
+        Ok(cursor)
+    }
+
     /// Returns the oldest entry point of `key` at or after `from`.
     fn oldest_from(&mut self, key: &[u8], from: RevisionKey) -> Result<Option<RevisionKey>> {
         let last = version_key::encode(key, from);
@@ -201,19 +241,15 @@ impl<'a> KeyHistory<'a> {
         {
             return Ok(None);
         }
-        self.reads += 1;
-        let cursor = match &mut self.versions {
-            Some(cursor) => cursor,
-            none => none.insert(self.snapshot.scan(ColumnFamily::Versions, ALL_ROWS)?),
-        };
-        cursor.seek(&prefix)?;
+        let cursor = self.seek(&prefix)?;
         let mut oldest = None;
         for _ in 0..PASSED_ROWS_MAX {
             match cursor.next()? {
                 Some((row_key, _)) if row_key <= &last[..] => oldest = Some(version_key::revision(row_key)?),
                 next => {
                     if oldest.is_none() {
-                        self.gap = Some((prefix, next.map(|(row_key, _)| Bytes::copy_from_slice(row_key))));
+                        let end = next.map(|(row_key, _)| Bytes::copy_from_slice(row_key));
+                        self.gap = Some((prefix, end));
                     }
                     return Ok(oldest);
                 }

@@ -1,5 +1,6 @@
 //! Old versions: the chains that lead to them, an index of these chains in memory, and the events for watchers.
 
+mod backward;
 pub(crate) mod chains;
 pub(crate) mod events;
 pub(crate) mod gaps;

@@ -5,7 +5,7 @@
 
 use super::chains::{KeyHistory, read_records};
 use crate::Result;
-use crate::format::Row;
+use crate::format::{ALL_ROWS, LogRow, Row, log_revision};
 use crate::read::reader::Reader;
 use crate::read::version::{Arena, Bounds, Order, VersionRef, read_from_log};
 use bytes::Bytes;
@@ -21,6 +21,9 @@ const AHEAD_FACTOR: usize = 3;
 const GAP_ROWS_MAX: usize = 8;
 /// Larger versions are read when the scan needs them, because it may stop before.
 const AHEAD_BYTES_MAX: u64 = 8 << 10;
+
+/// Records that were written in a row are read by a cursor from this number on. A step costs a quarter of a lookup.
+const SCANNED_RUN_MIN: usize = if cfg!(debug_assertions) { 2 } else { 16 };
 
 /// The lookups of one scan.
 pub(crate) struct OldVersions<'a> {
@@ -123,9 +126,40 @@ impl<'a> OldVersions<'a> {
         }
         // Neighbours share the search for their file.
         small.sort_unstable_by_key(|(_, at)| *at);
-        read_records(snapshot, &small, |position, _, record| {
+        let mut keep = |position: usize, _: RevisionKey, record: &LogRow<'_>| {
             self.ahead[position].kv = Some(self.arena.copy(record.row.kv));
             Ok(())
-        })
+        };
+        let mut scattered = Vec::new();
+        let mut cursor = None;
+        for run in small.chunk_by(|(_, earlier), (_, later)| follows(*earlier, *later)) {
+            if run.len() < SCANNED_RUN_MIN {
+                scattered.extend_from_slice(run);
+                continue;
+            }
+            let cursor = match &mut cursor {
+                Some(cursor) => cursor,
+                none => none.insert(snapshot.scan(ColumnFamily::Log, ALL_ROWS)?),
+            };
+            cursor.seek(&run[0].1.encode())?;
+            for &(position, at) in run {
+                match cursor.next()? {
+                    Some((row_key, row)) if log_revision(row_key)? == at => {
+                        keep(position, at, &LogRow::parse(row)?)?
+                    }
+                    // The scan looks up the rest when it gets there.
+                    _ => break,
+                }
+            }
+        }
+        read_records(snapshot, &scattered, keep)
+    }
+}
+
+/// Returns whether a record is likely to be the next one in the log.
+fn follows(earlier: RevisionKey, later: RevisionKey) -> bool {
+    match later.sub {
+        0 => later.main == earlier.main.next(),
+        sub => later.main == earlier.main && sub == earlier.sub + 1,
     }
 }

@@ -2,13 +2,13 @@
 
 use super::browse::FullVersion;
 use super::version::{missing_in_log, read_from_log};
+use crate::format::LogRow;
 use crate::format::kv::Fields;
-use crate::format::{LogRow, first_key_of, log_revision};
 use crate::history::chains::KeyHistory;
 use crate::{KeyChange, Result, View};
 use bytes::Bytes;
-use model::{EventKind, Revision, RevisionKey};
-use std::ops::Bound;
+use model::{EventKind, KeyRange, Revision, RevisionKey};
+use std::ops::{Bound, ControlFlow};
 use storage::{ColumnFamily, Snapshot};
 
 /// Part of a history, newest change first.
@@ -69,61 +69,45 @@ impl View {
         Ok(part)
     }
 
-    /// Returns the changes before `before` and after the compacted revision whose keys are `wanted`, with the versions
-    /// that they replaced. Stops early after `rows_max` changes of any keys, or after the wanted change that reaches
-    /// `bytes_max` bytes.
+    /// Returns the changes in `range` before `before` and after the compacted revision whose keys are `wanted`, with the
+    /// versions that they replaced. `wanted` also gets keys outside the range. Stops early after `rows_max` changes of any
+    /// keys, or after the wanted change that reaches `bytes_max` bytes.
     pub fn history_before(
         &self,
+        range: &KeyRange,
         before: RevisionKey,
         rows_max: usize,
         bytes_max: usize,
         wanted: &dyn Fn(&[u8]) -> bool,
     ) -> Result<HistoryPart> {
-        let mut part = HistoryPart::default();
-        let oldest = first_key_of(Revision(self.compacted.0.max(0)).next());
-        if before <= oldest {
-            return Ok(part);
-        }
-        let (oldest, before) = (oldest.encode(), before.encode());
-        let bounds = (Bound::Included(&oldest[..]), Bound::Excluded(&before[..]));
-        let mut cursor = self.snapshot.scan(ColumnFamily::Log, bounds)?;
-        let (mut rows, mut bytes) = (0, 0);
-        while let Some((row_key, row)) = cursor.prev()? {
-            let at = log_revision(row_key)?;
+        let (mut changes, mut rows, mut bytes) = (Vec::new(), 0, 0);
+        let next = self.visit_backward(range, before, &mut |at, row| {
             rows += 1;
             if !self.gaps.ends_at(at.main) && wanted(Fields::parse(LogRow::parse(row)?.row.kv)?.key) {
                 let change = change(&*self.snapshot, at, &Bytes::copy_from_slice(row))?;
                 bytes += change.bytes();
-                part.changes.push(change);
+                changes.push(change);
             }
-            if rows >= rows_max || bytes >= bytes_max {
-                part.next = Some(at);
-                return Ok(part);
-            }
-        }
-        Ok(part)
+            Ok(stop_if(rows >= rows_max || bytes >= bytes_max))
+        })?;
+        Ok(HistoryPart { changes, next })
     }
 
-    /// Visits the key and size of each version that a change before `before` has replaced, and of each tombstone: what a
-    /// compaction would remove. Stops after `bytes_max` bytes of changes, and returns `before` for the rest.
+    /// Visits the key and size of each version in `range` that a change before `before` has replaced, and of each tombstone:
+    /// what a compaction would remove. It may visit other keys too. Stops after `bytes_max` bytes of changes, and returns
+    /// `before` for the rest.
     #[doc(hidden)]
     pub fn old_versions_before(
         &self,
+        range: &KeyRange,
         before: RevisionKey,
         bytes_max: usize,
         visit: &mut dyn FnMut(&[u8], usize),
     ) -> Result<Option<RevisionKey>> {
-        let oldest = first_key_of(Revision(self.compacted.0.max(0)).next()).encode();
-        let before = before.encode();
-        if before <= oldest {
-            return Ok(None);
-        }
-        let bounds = (Bound::Included(&oldest[..]), Bound::Excluded(&before[..]));
-        let mut cursor = self.snapshot.scan(ColumnFamily::Log, bounds)?;
         let mut bytes = 0;
-        while let Some((row_key, row)) = cursor.prev()? {
-            if self.gaps.ends_at(log_revision(row_key)?.main) {
-                continue;
+        self.visit_backward(range, before, &mut |at, row| {
+            if self.gaps.ends_at(at.main) {
+                return Ok(ControlFlow::Continue(()));
             }
             let change = LogRow::parse(row)?;
             let key = Fields::parse(change.row.kv)?.key;
@@ -133,12 +117,9 @@ impl View {
             if change.row.kind == EventKind::Delete {
                 visit(key, change.row.kv.len());
             }
-            bytes += row_key.len() + row.len();
-            if bytes >= bytes_max {
-                return log_revision(row_key).map(Some);
-            }
-        }
-        Ok(None)
+            bytes += RevisionKey::LEN + row.len();
+            Ok(stop_if(bytes >= bytes_max))
+        })
     }
 
     /// Returns the wanted keys that changed after revision `after`, up to and including `until`, in order. Returns `None`
@@ -172,6 +153,13 @@ impl View {
             }
         }
         Ok(Some(keys.into_iter().collect()))
+    }
+}
+
+fn stop_if(is_enough: bool) -> ControlFlow<()> {
+    match is_enough {
+        true => ControlFlow::Break(()),
+        false => ControlFlow::Continue(()),
     }
 }
 

@@ -1,15 +1,47 @@
-//! Lets a scan of the newest revision skip deleted keys, so that it costs what its live keys cost.
+//! Lets a scan of a recent revision skip deleted keys, so that it costs what its live keys cost.
 //!
 //! Every use of a lock leaves a tombstone under the same prefix until the next compaction. The key count index gives
 //! long runs of them chunks of their own (`counts/splitter.rs`), and a chunk without keys need not be read.
 
 use super::reader::Reader;
 use super::version::{Bounds, Order};
-use crate::DeletedKeysBug;
+use crate::format::kv::Fields;
+use crate::format::{LogRow, first_key_of};
+use crate::{DeletedKeysBug, Result};
+use model::Revision;
 use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::RangeBounds;
+use storage::ColumnFamily;
 use support::seeded_bugs::seeded_bug;
 
+/// Deleted keys in a row after which a scan of an old revision looks at the later changes, and how many of them.
+pub(super) const DELETED_BEFORE_LOG_SCAN: u64 = if cfg!(debug_assertions) { 2 } else { 512 };
+const LATER_CHANGES_MAX: usize = 256;
+
 impl<'a> Reader<'a> {
+    /// Returns whether the keys in `bounds` that are deleted now are known to have been so at an old `revision`.
+    #[seeded_bug(DeletedKeysBug::OldRevisionSkips, return Ok(true))]
+    pub(super) fn has_same_deleted_keys(&self, bounds: Bounds<'_>, revision: Revision) -> Result<bool> {
+        // The log lacks the changes of a transaction, or has only some of them.
+        if self.overlay.is_some() {
+            return Ok(false);
+        }
+        let later = first_key_of(revision.next()).encode();
+        let mut cursor = self
+            .snapshot
+            .scan(ColumnFamily::Log, (Included(&later[..]), Unbounded))?;
+        for _ in 0..LATER_CHANGES_MAX {
+            let Some((_, record)) = cursor.next()? else {
+                return Ok(true);
+            };
+            let row = LogRow::parse(record)?.row;
+            if !row.is_live() && RangeBounds::<[u8]>::contains(&bounds, Fields::parse(row.kv)?.key) {
+                break;
+            }
+        }
+        Ok(false)
+    }
+
     /// Iterates over the keys that are live after an uncommitted put.
     pub(crate) fn uncommitted_live_keys(
         &self,

@@ -1,7 +1,7 @@
 //! Finds versions among the uncommitted changes, in `current`, or in the history.
 
 use super::ReadMemory;
-use super::deleted_runs::is_empty;
+use super::deleted_runs::{DELETED_BEFORE_LOG_SCAN, is_empty};
 use super::version::{Arena, Bounds, Order, VersionBytes, VersionRef, read_from_log};
 use crate::counts::copies::CountHistory;
 use crate::counts::index::KeyCountIndex;
@@ -13,12 +13,11 @@ use crate::history::index::HistoryIndex;
 use crate::history::old_versions::OldVersions;
 use crate::write::overlay::{Overlay, Versions};
 use crate::write::prefetched::PrefetchedRows;
-use crate::{DeletedKeysBug, Kv, Result};
+use crate::{Kv, Result};
 use bytes::Bytes;
 use model::{KeyRange, Rejection, Revision, RevisionKey};
 use std::ops::{Bound, ControlFlow};
 use storage::{ColumnFamily, Cursor, Snapshot};
-use support::seeded_bugs::seeded_bug;
 
 /// Deleted keys in a row after which a scan tries to skip the rest. A seek costs more than a few rows.
 pub(super) const DELETED_BEFORE_SKIP: u64 = 2;
@@ -131,9 +130,8 @@ impl<'a> Reader<'a> {
         )
     }
 
-    /// Like [`Reader::visit`], but also passes the keys that are not live, without a version. At the newest revision, it
-    /// may skip the rest of a run of them after the first `deleted_min`.
-    #[seeded_bug(DeletedKeysBug::OldRevisionSkips, revision >= self.revision => true)]
+    /// Like [`Reader::visit`], but also passes the keys that are not live, without a version. It may skip the rest of
+    /// a run of them after the first `deleted_min`.
     pub(crate) fn visit_rows(
         &self,
         bounds: Bounds<'_>,
@@ -142,7 +140,7 @@ impl<'a> Reader<'a> {
         deleted_min: u64,
         mut visit: impl FnMut(&[u8], Option<VersionRef<'_>>) -> Result<ControlFlow<()>>,
     ) -> Result<bool> {
-        let may_skip = revision >= self.revision;
+        let mut may_skip = (revision >= self.revision).then_some(true);
         let (mut cursor, mut unread) = (self.snapshot.scan(ColumnFamily::Current, bounds)?, bounds);
         loop {
             let (mut deleted, mut rest) = (0u64, None);
@@ -161,7 +159,10 @@ impl<'a> Reader<'a> {
                     let flow = visit(key, None)?;
                     // Asks the index less and less often, in case the run has no chunk of its own yet.
                     let is_due = deleted == deleted_min || deleted > deleted_min && deleted.is_power_of_two();
-                    if is_due && may_skip && flow.is_continue() {
+                    if is_due && may_skip.is_none() && deleted >= DELETED_BEFORE_LOG_SCAN {
+                        may_skip = Some(self.has_same_deleted_keys(bounds, revision)?);
+                    }
+                    if is_due && may_skip == Some(true) && flow.is_continue() {
                         rest = self.after_deleted(key, bounds, order);
                     }
                     Ok(rest.map_or(flow, |_| ControlFlow::Break(())))

@@ -47,7 +47,15 @@ fn key_history(view: &View, key: &str, max: usize) -> Vec<String> {
 
 fn prefix_history(view: &View, prefix: &str, rows: usize) -> Vec<String> {
     let wanted = |key: &[u8]| key.starts_with(prefix.as_bytes());
-    collect(|before| view.history_before(before, rows, 1 << 20, &wanted).unwrap())
+    let read = |range| {
+        collect(|before| {
+            view.history_before(&range, before, rows, 1 << 20, &wanted)
+                .unwrap()
+        })
+    };
+    let found = read(KeyRange::prefix(bytes(prefix)));
+    assert_eq!(found, read(KeyRange::all()));
+    found
 }
 
 /// Fault: a page of a history repeats or skips a change, or a deletion hides the versions before it.

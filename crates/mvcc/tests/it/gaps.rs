@@ -283,7 +283,7 @@ impl World {
             sub: 0,
         };
         assert_eq!(
-            view.history_before(before, 2, usize::MAX, &|_| true)
+            view.history_before(&model::KeyRange::all(), before, 2, usize::MAX, &|_| true)
                 .unwrap()
                 .changes,
             []

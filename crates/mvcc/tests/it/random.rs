@@ -400,6 +400,19 @@ fn compare_key_history(view: &View, model: &Model, random: &mut SplitMix64) {
             .collect::<Vec<_>>(),
         expected
     );
+
+    let range = KeyRange::prefix(Bytes::copy_from_slice(&key[..1]));
+    let is_readable =
+        |event: &&Event| (event.revision, event.sub) < (main, before.sub) && event.revision > model.compacted;
+    let expected = model.events.iter().rev().filter(is_readable);
+    let expected = expected.filter(|event| range.contains(&event.key));
+    // The chains visit no other keys.
+    let found = view.history_before(&range, before, usize::MAX, usize::MAX, &|_| true);
+    let found = found.unwrap().changes.into_iter().map(|change| change.kv);
+    assert_eq!(
+        Vec::from_iter(found),
+        Vec::from_iter(expected.map(|event| event.kv.clone()))
+    );
 }
 
 /// Returns the events that a watcher starting at `from` must receive.

@@ -198,7 +198,9 @@ impl Local<'_> {
             // The first row tells how many the revision has, so that no other one is read.
             let rows = (before.sub as usize).clamp(1, PAGE_ROWS_MAX);
             let part = (self.shared.node.view())
-                .history_before(before, rows, PAGE_BYTES_MAX, &|key| range.contains(key))
+                .history_before(&KeyRange::all(), before, rows, PAGE_BYTES_MAX, &|key| {
+                    range.contains(key)
+                })
                 .map_err(|error| failure(error.into()))?;
             *total += part.changes.iter().map(KeyChange::bytes).sum::<usize>();
             if *total > PREVIEW_BYTES_MAX || self.charge.resize(WORKING_BYTES + *total - earlier).is_err() {
