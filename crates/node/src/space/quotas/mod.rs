@@ -28,7 +28,7 @@ use crate::Result;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use model::pb::etcdserverpb::request_op::Request as Op;
-use model::pb::etcdserverpb::{PutRequest, RequestOp};
+use model::pb::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
 use model::{KeyRange, Request};
 use mvcc::{Read, Usage, UsageChanges, View};
 use state_machine::auth::{AuthSnapshot, Principal};
@@ -97,6 +97,12 @@ impl QuotaScope {
             QuotaScope::Prefix(prefix) => key.starts_with(prefix),
             QuotaScope::User(name) => name == user,
         }
+    }
+
+    /// Returns whether a put of some key from `first` to `last` would be limited.
+    fn may_limit(&self, (first, last): Span<'_>, user: &str) -> bool {
+        let is_within = |prefix: &Bytes| (first..=last).contains(&&prefix[..]);
+        self.limits(first, user) || matches!(self, QuotaScope::Prefix(prefix) if is_within(prefix))
     }
 }
 
@@ -268,7 +274,13 @@ impl QuotaUsage {
         store: StoreSpace,
     ) -> Result<()> {
         let user = if auth.is_enabled() { principal.user } else { "" };
+        let Some(keys) = span_of_puts(request) else {
+            return Ok(());
+        };
         for (number, quota) in quotas.iter().enumerate() {
+            if !quota.scope.may_limit(keys, user) {
+                continue;
+            }
             let is_limited = |put: &PutRequest| {
                 quota.scope.limits(&put.key, user)
                     && auth
@@ -323,6 +335,28 @@ fn read_usage(ranges: &[KeyRange], view: &View, last: ScopeUsage) -> Result<Scop
         }
     }
     Ok(ScopeUsage { live, ..last })
+}
+
+/// The lowest and the highest of some keys.
+type Span<'a> = (&'a [u8], &'a [u8]);
+
+/// Lets a large transaction pass the quotas of other tenants without a look at each of its keys.
+fn span_of_puts(request: &Request) -> Option<Span<'_>> {
+    match request {
+        Request::Put(put) => Some((&put.key, &put.key)),
+        Request::Txn(txn) => span_of_txn(txn),
+        _ => None,
+    }
+}
+
+fn span_of_txn(txn: &TxnRequest) -> Option<Span<'_>> {
+    let ops = txn.success.iter().chain(&txn.failure);
+    let spans = ops.filter_map(|op| match &op.request {
+        Some(Op::RequestPut(put)) => Some((&put.key[..], &put.key[..])),
+        Some(Op::RequestTxn(txn)) => span_of_txn(txn),
+        _ => None,
+    });
+    spans.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
 }
 
 /// Adds up what the puts of a request add to the usage. Counts the larger branch of a transaction, and no deletes.
@@ -397,6 +431,20 @@ mod tests {
             for (quota, parts) in quotas.iter().zip(&parts.of_quotas) {
                 let expected = quota.scope.limits(key.as_bytes(), "");
                 assert_eq!(parts.contains(&part), expected, "{key} in {}", quota.scope);
+            }
+        }
+    }
+
+    /// Fault: a transaction escapes a quota because its other keys are on both sides of the prefix.
+    #[test]
+    fn a_span_includes_the_quotas_of_all_its_keys() {
+        let keys = ["/", "/a", "/a/", "/a/b", "/a0", "/b"].map(str::as_bytes);
+        for scope in ["", "/a", "/a/", "/b"].map(|name| prefix(name).scope) {
+            for first in 0..keys.len() {
+                for last in first..keys.len() {
+                    let is_limited = keys[first..=last].iter().any(|key| scope.limits(key, ""));
+                    assert_eq!(scope.may_limit((keys[first], keys[last]), ""), is_limited);
+                }
             }
         }
     }
