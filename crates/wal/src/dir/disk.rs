@@ -164,6 +164,12 @@ impl File for DiskFile {
         Ok(())
     }
 
+    fn reserve(&self, bytes: u64) -> io::Result<()> {
+        reserve(&self.0, 0, bytes)?;
+        // Does nothing, unless the file system cannot reserve.
+        self.fill(bytes)
+    }
+
     fn sync(&self) -> io::Result<()> {
         // fdatasync also writes the length and the extents if they changed.
         self.0.sync_data()

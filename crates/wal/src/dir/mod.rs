@@ -54,6 +54,11 @@ pub trait File: Send + Sync + 'static {
     /// Extends the file to `bytes` with zeros that are really written, so that later writes change no metadata.
     fn fill(&self, bytes: u64) -> io::Result<()>;
 
+    /// Extends the file to `bytes` with zeros that need not be written. The first write to each block then costs more.
+    fn reserve(&self, bytes: u64) -> io::Result<()> {
+        self.fill(bytes)
+    }
+
     /// Makes contents and length durable.
     fn sync(&self) -> io::Result<()>;
 

@@ -56,6 +56,10 @@ impl File for NoSyncFile {
         self.0.fill(bytes)
     }
 
+    fn reserve(&self, bytes: u64) -> io::Result<()> {
+        self.0.reserve(bytes)
+    }
+
     fn sync(&self) -> io::Result<()> {
         Ok(())
     }

@@ -74,6 +74,8 @@ struct Work {
     /// Recycling files failed.
     failed: bool,
     last_number: u64,
+    /// See [`SegmentPool::expect_large_groups`].
+    has_large_groups: bool,
 }
 
 impl SegmentPool {
@@ -104,6 +106,12 @@ impl SegmentPool {
             work.requested_bytes = Some(bytes);
             self.shared.changed.notify_all();
         }
+    }
+
+    /// Sets whether the log's groups are so large that filling new files with zeros would cost more than it saves. It saves
+    /// a write of metadata in each sync, and costs as much as writing the log a second time.
+    pub(crate) fn expect_large_groups(&self, has_large_groups: bool) {
+        self.shared.work.lock().has_large_groups = has_large_groups;
     }
 
     /// Recycles, retains or removes the files of released segments.
@@ -244,6 +252,10 @@ impl Shared {
 
     /// Fills the file with zeros. Returns its size, which is less than `bytes` if a caller is waiting.
     fn preallocate(&self, file: &dyn File, bytes: u64, step: u64) -> std::io::Result<u64> {
+        if self.work.lock().has_large_groups {
+            file.reserve(bytes)?;
+            return file.sync().map(|()| bytes);
+        }
         let mut next = step;
         loop {
             let filled = bytes.min(next);

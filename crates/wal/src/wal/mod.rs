@@ -28,6 +28,9 @@ const FRAME_BYTES_MAX: u64 = 96;
 /// on, each new segment is twice as long as the previous one, up to the full size.
 const SHORT_SEGMENTS: usize = 8;
 
+/// Average size of the groups from which new segments are not filled with zeros.
+const LARGE_GROUP_BYTES: u64 = 64 << 10;
+
 /// A log that is open for writing. On disk, its directory is locked against other processes until it is dropped.
 ///
 /// A group commit is one [`Wal::append`] and one [`Wal::sync`]. After any error except [`Error::OutOfOrder`], it is
@@ -44,6 +47,8 @@ pub struct Wal {
     tail_bytes: u64,
     /// Offset of the first record after the header of the tail.
     records_start: u64,
+    /// Moving average of the size of the writes.
+    group_bytes: u64,
     encoder: Encoder,
     /// Buffer for the header of the entry being encoded.
     scratch: Vec<u8>,
@@ -133,6 +138,7 @@ impl Wal {
             tail,
             tail_bytes: preallocated.bytes,
             records_start: encoder.start,
+            group_bytes: 0,
             encoder,
             scratch: Vec::new(),
             entry_offsets: Vec::new(),
@@ -198,6 +204,7 @@ impl Wal {
             tail,
             tail_bytes,
             records_start: 0,
+            group_bytes: 0,
             encoder,
             scratch: Vec::new(),
             entry_offsets: Vec::new(),
@@ -459,6 +466,11 @@ impl Wal {
         // Do not keep the memory of one group with very large values.
         encoder.buf.shrink_to(1 << 20);
         self.stats.written_bytes += frames as u64;
+        let was_large = self.group_bytes >= LARGE_GROUP_BYTES;
+        self.group_bytes = (7 * self.group_bytes + frames as u64) / 8;
+        if was_large != (self.group_bytes >= LARGE_GROUP_BYTES) {
+            self.segment_pool.expect_large_groups(!was_large);
+        }
         if encoder.start > self.tail_bytes / 4 {
             self.segment_pool.prefetch(self.next_bytes());
         }
