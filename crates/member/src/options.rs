@@ -45,8 +45,9 @@ pub(crate) fn node_options(config: &Config, occupancy: &Occupancy) -> node::Opti
     let mut options = config.node.clone();
     options.raft.kept_segments = log_disk::KEPT_SEGMENTS;
     occupancy.adapt_log(&mut options.wal);
-    options.mvcc.row_cache_bytes = store::row_cache_bytes(config);
+    options.mvcc.row_cache_bytes = store::memory(config).row_cache;
     options.watch.ring_bytes_max = options.watch.ring_bytes_max.min(system_memory::available() / 64);
+    options.watch.short_replay_bytes = 32 << 10;
     options.watch.watcher_bytes_max = watcher_bytes_max(config);
     crate::cluster::inherited_quota::load(config, &mut options);
     options

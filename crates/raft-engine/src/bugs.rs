@@ -125,3 +125,17 @@ support::seeded_bugs::declare! {
         DiskNotFreed,
     }
 }
+
+support::seeded_bugs::declare! {
+    /// Bugs in the delay of commit notices, which the tests with random clients must find.
+    #[doc(hidden)]
+    #[non_exhaustive]
+    pub enum NoticeBug {
+        /// A follower hears of the last commits only with the next heartbeat.
+        NeverSent,
+        /// A follower that has got watchers still hears of commits late.
+        WatchersWait,
+        /// A follower hears late of the commit of its own proposal.
+        ClientsWait,
+    }
+}

@@ -99,7 +99,9 @@ mod state_machine;
 mod status;
 mod transport;
 
-pub use bugs::{BacklogBug, DelayBug, EngineBug, HandoverBug, LearnerBug, LogLossBug, RoundTripBug};
+pub use bugs::{
+    BacklogBug, DelayBug, EngineBug, HandoverBug, LearnerBug, LogLossBug, NoticeBug, RoundTripBug,
+};
 pub use encoding::change::{ChangeKind, ConfChange, ConfChangeStep, Transition};
 pub use encoding::configuration::{Configuration, InvalidConfChange};
 pub use encoding::message::{MessageKind, PeerMessage};

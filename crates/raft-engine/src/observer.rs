@@ -26,6 +26,10 @@ pub trait Observer: Send + Sync + 'static {
     fn change_outcome_unknown(&self, _id: u64, _reason: UnknownOutcome) {}
     /// Number of queued proposals.
     fn proposals_waiting(&self, _count: usize) {}
+    /// Returns whether anybody follows this member's state without sending requests through it.
+    fn is_watched(&self) -> bool {
+        true
+    }
     /// The commit index increased.
     fn committed(&self, _index: u64) {}
     /// Entries go to the state machine. Called before any message tells another member that they are committed.

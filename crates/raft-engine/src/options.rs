@@ -23,6 +23,9 @@ pub struct Tuning {
     /// Let requests at followers take one round trip between members instead of two. A follower can then commit
     /// [some entries](crate::StateMachine::early_commits) before the leader does.
     pub one_round_trip: bool,
+    /// How much later a follower may hear of commits while writes follow each other closely, if it has no
+    /// [watchers](crate::Observer::is_watched) and sends no requests.
+    pub commit_notice_delay: Duration,
     /// Segments of the log that outlast their release, so that the log continues a store that was copied earlier.
     pub kept_segments: u16,
     /// Applied entries between two snapshot markers, each of which releases the log before it (etcd's
@@ -50,6 +53,7 @@ impl Default for Tuning {
             leader_priority: DEFAULT_LEADER_PRIORITY,
             auto_handover: true,
             one_round_trip: true,
+            commit_notice_delay: Duration::from_millis(10),
             kept_segments: 0,
             snapshot_count: 10_000,
             log_retain_entries: 5_000,

@@ -30,7 +30,7 @@ pub(crate) struct Shared {
     unblocked_streams: Mutex<Vec<u64>>,
     driver: Mutex<Option<Waker>>,
     pub(crate) counters: Arc<EventCounters>,
-    options: Options,
+    pub(crate) options: Options,
 }
 
 impl Hub {
@@ -143,6 +143,11 @@ impl Hub {
                 stream.queue.wake(wakers);
             }
         });
+    }
+
+    /// Returns whether any stream is open. Takes no lock.
+    pub fn has_streams(&self) -> bool {
+        self.shared.counters.streams.load(Ordering::Relaxed) > 0
     }
 
     /// Opens a stream.

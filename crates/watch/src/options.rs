@@ -12,6 +12,8 @@ pub struct Options {
     /// Memory that keeps lagging watchers away from the store. The ring grows by up to this many bytes. Unless it is zero,
     /// a queue with its maximum number of responses appends further events to them.
     pub reserve_bytes: usize,
+    /// A new watcher that has missed less than this many bytes of the ring catches up on the thread that creates it.
+    pub short_replay_bytes: usize,
     /// Maximum number of event responses queued on a stream. A stream may queue one more for each of its watchers, so
     /// that one change that all of them watch does not make them unsynced.
     pub queue_responses_max: usize,
@@ -32,6 +34,7 @@ impl Default for Options {
             ring_revisions_max: 100_000,
             ring_bytes_max: 8 << 20,
             reserve_bytes: 0,
+            short_replay_bytes: 0,
             queue_responses_max: 128,
             queue_bytes_max: 4 << 20,
             watchers_max: 2_000_000,

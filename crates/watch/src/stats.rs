@@ -22,6 +22,8 @@ pub struct Stats {
 pub(crate) struct EventCounters {
     dequeued: AtomicU64,
     queued: AtomicU64,
+    /// Open streams.
+    pub(crate) streams: AtomicU64,
     pub(crate) history_revisions: AtomicU64,
 }
 

@@ -91,6 +91,10 @@ impl Observer for RaftObserver {
         });
     }
 
+    fn is_watched(&self) -> bool {
+        self.node.upgrade().is_some_and(|node| node.hub.has_streams())
+    }
+
     fn withdraw(&self, proposal: &Bytes) -> bool {
         self.node
             .upgrade()

@@ -28,6 +28,7 @@
 //! | | bits 12 to 27 | its leader priority | |
 //! | | bits 28 to 59 | expected duration of its syncs and applies, in milliseconds | |
 //! | | `log_term`, `index` | a receipt: the last entry in its memory, while a write is slow | `replication/receipts.rs` |
+//! | acknowledgment | `reject_hint`, bit 7 | the follower has no watchers | `replication/commit_notices.rs` |
 //! | read index, and its response | the one entry | member ID, boot ID and a counter, 8 bytes each | `reads/queue.rs` |
 //! | | `reject_hint`, bit 0 | a term query to a follower, or its response | `reads/messages.rs` |
 //! | read index | `log_term` | the reader's term. Without it, the response waits for a round of heartbeats | |

@@ -59,6 +59,8 @@ pub(crate) struct EventBatch {
     pending_reads: usize,
     /// The raft loop cannot make progress before more entries are applied.
     waits_for_applied: bool,
+    /// See [`EventQueue::end_wait_at`].
+    alarm: Option<Instant>,
     closed: bool,
 }
 
@@ -235,14 +237,21 @@ impl EventQueue {
     }
 
     /// Blocks until the given time. Returns `false` once the queue is closed.
-    pub(crate) fn wait_until(&self, until: Instant) -> bool {
+    pub(crate) fn wait_until(&self, mut until: Instant) -> bool {
         let mut batch = self.pending.lock();
         while !batch.closed {
+            until = batch.alarm.take().map_or(until, |alarm| alarm.min(until));
             if self.wake.wait_until(&mut batch, until).timed_out() {
                 break;
             }
         }
         !batch.closed
+    }
+
+    /// Ends the present or the next wait at this time at the latest.
+    pub(crate) fn end_wait_at(&self, alarm: Instant) {
+        self.update(|batch| batch.alarm = Some(alarm));
+        self.wake.notify_all();
     }
 
     /// Sets whether the raft loop needs a turn as soon as more entries are applied.
@@ -276,7 +285,7 @@ impl EventQueue {
 }
 
 impl EventBatch {
-    /// Takes all events. The counters and `waits_for_applied` stay.
+    /// Takes all events. The counters, `waits_for_applied` and the alarm stay.
     fn take(&mut self) -> Option<EventBatch> {
         if self.closed {
             return None;
@@ -285,6 +294,7 @@ impl EventBatch {
             pending_proposals: self.pending_proposals,
             pending_reads: self.pending_reads,
             waits_for_applied: self.waits_for_applied,
+            alarm: self.alarm,
             ..EventBatch::default()
         };
         Some(mem::replace(self, remaining))

@@ -61,19 +61,19 @@ pub(crate) fn run(shared: &Arc<Shared>, raft: RaftLoop) -> Result<(), Fault> {
 
 fn tick_loop(shared: &Arc<Shared>, mut raft: RaftLoop) -> Result<(), Fault> {
     let started = raft.execute_all();
-    let mut next_tick = raft.next_tick();
+    let mut next_turn = raft.next_turn();
     *shared.raft_loop.lock() = Some(raft);
     started?;
     // Process events that were queued before the loop was available.
     shared.run_if_idle();
-    while shared.events.wait_until(next_tick) {
+    while shared.events.wait_until(next_turn) {
         if let Some(raft) = &mut *shared.raft_loop.lock() {
-            if shared.now() >= raft.next_tick()
+            if shared.now() >= raft.next_turn()
                 && let Some(batch) = shared.events.try_take()
             {
                 raft.turn(batch)?;
             }
-            next_tick = raft.next_tick();
+            next_turn = raft.next_turn();
         }
         shared.run_if_idle();
     }
@@ -113,8 +113,9 @@ impl RaftLoop {
     }
 
     /// Returns when the next turn is due, even without events.
-    pub(crate) fn next_tick(&self) -> Instant {
-        self.next_tick
+    pub(crate) fn next_turn(&self) -> Instant {
+        let due = self.core.next_turn().map(|due| self.started + due);
+        due.map_or(self.next_tick, |due| due.min(self.next_tick))
     }
 
     /// Processes queued events and a due tick, then executes the resulting effects.
@@ -126,6 +127,10 @@ impl RaftLoop {
             .begin_turn(time.saturating_duration_since(self.started), saves_round_trips);
         self.core
             .release_entries(self.shared.released.load(Ordering::Relaxed));
+        let options = &self.shared.options;
+        self.core
+            .delay_commit_notices(options.tuning.commit_notice_delay, options.observer.is_watched());
+        let was_due = self.core.next_turn();
         self.process_batch(batch)?;
         self.shared
             .last_term
@@ -134,6 +139,9 @@ impl RaftLoop {
             self.tick(time)?;
         }
         self.execute_all()?;
+        if let Some(due) = self.core.next_turn().filter(|due| was_due != Some(*due)) {
+            self.shared.events.end_wait_at(self.started + due);
+        }
         support::failpoint::point!("raftAfterTurn");
         self.shared
             .events
@@ -372,7 +380,9 @@ impl RaftLoop {
     fn defer_commit_only_write(&mut self, mut write: Write) -> Option<Write> {
         if !write.must_sync {
             // On a quiet member, the tick would wake a thread only for this.
-            if !std::mem::replace(&mut self.has_committed_in_tick, true) && self.start() == Start::Inline {
+            if !std::mem::replace(&mut self.has_committed_in_tick, true)
+                && self.start(Worker::Apply) == Start::Inline
+            {
                 self.shared.write_jobs.push(WriteJob::Write(write, None));
                 workers::add(&self.shared, Worker::Log, Start::Last);
             } else {
@@ -395,17 +405,23 @@ impl RaftLoop {
 
     fn queue_write(&self, job: WriteJob) {
         self.shared.write_jobs.push(job);
-        workers::add(&self.shared, Worker::Log, self.start());
+        workers::add(&self.shared, Worker::Log, self.start(Worker::Log));
     }
 
     fn queue_apply(&self, job: ApplyJob) {
         self.shared.apply_jobs.push(job);
-        workers::add(&self.shared, Worker::Apply, self.start());
+        workers::add(&self.shared, Worker::Apply, self.start(Worker::Apply));
     }
 
     /// With several entries under way, the time that a wake-up takes lets batches form.
-    fn start(&self) -> Start {
-        let is_lone = self.core.last_index() <= self.shared.applied.load(Ordering::Relaxed) + 1;
+    fn start(&self, worker: Worker) -> Start {
+        let (core, applied) = (&self.core, self.shared.applied.load(Ordering::Relaxed));
+        // Durable entries are no work until their commit is known.
+        let done = match worker {
+            Worker::Log if core.committed() <= applied => core.persisted().max(applied),
+            _ => applied,
+        };
+        let is_lone = core.last_index() <= done + 1;
         match is_lone && takes_inline(&self.shared) {
             true => Start::Inline,
             false => Start::Wake,

@@ -68,7 +68,7 @@ impl SingleThreadedEngine {
 
     /// Returns when the raft loop needs its next turn at the latest, on the engine's clock.
     pub fn next_tick(&self) -> Instant {
-        self.raft.next_tick()
+        self.raft.next_turn()
     }
 
     /// Returns whether the raft loop has events to process before the next tick.

@@ -4,6 +4,7 @@ mod abandoned;
 mod bad_disks;
 mod changes;
 mod cluster;
+mod commit_notices;
 mod elections;
 mod engine;
 mod failover;

@@ -75,6 +75,8 @@ pub struct SimConfig {
     pub corruption_checks: bool,
     /// The memory by which members size the buffers of their logs.
     pub memory_bytes: u64,
+    /// Whether followers on which nobody waits hear of commits late, and new watchers catch up without the driver.
+    pub saves_wake_ups: bool,
     /// Members retain their log on disk for followers that return.
     pub retains_log: bool,
     /// Members on odd hosts neither offer bound proposals nor save round trips, like etcd and older versions.
@@ -204,6 +206,7 @@ impl SimConfig {
             alarms: rng.percent(15),
             corruption_checks: rng.percent(30),
             memory_bytes: u64::MAX,
+            saves_wake_ups: false,
             retains_log: false,
             older_members: rng.percent(20),
             faulty_member: None,

@@ -7,11 +7,12 @@
 
 mod batch;
 mod pass;
+mod short_replay;
 
 use crate::Error;
 use crate::hub::Shared;
 use crate::state::index::Id;
-use crate::state::watcher::{SyncState, Watcher};
+use crate::state::watcher::{Entry, SyncState, Watcher};
 use crate::state::{State, WATCHERS_PER_STEP};
 use model::Revision;
 use mvcc::{Read, View};
@@ -54,6 +55,20 @@ struct Member {
     /// Position of its first event among those that its group has in this batch.
     first_event: usize,
     has_received: bool,
+}
+
+impl Member {
+    /// Takes a watcher into a pass.
+    fn of(id: Id, entry: &mut Entry) -> Member {
+        entry.sync_state = SyncState::CatchingUp;
+        Member {
+            id,
+            watcher: entry.watcher.clone(),
+            next: entry.next,
+            first_event: 0,
+            has_received: false,
+        }
+    }
 }
 
 /// The reason why a watcher leaves a pass.
@@ -176,16 +191,7 @@ impl State {
         let found = Vec::from_iter(found.take(WATCHERS_PER_STEP).copied());
         for &(next, id) in &found {
             waiting.remove(&(next, id));
-            if let Some(entry) = self.watchers.get_mut(id) {
-                entry.sync_state = SyncState::CatchingUp;
-                members.push(Member {
-                    id,
-                    watcher: entry.watcher.clone(),
-                    next,
-                    first_event: 0,
-                    has_received: false,
-                });
-            }
+            members.extend(self.watchers.get_mut(id).map(|entry| Member::of(id, entry)));
         }
         found.len() == WATCHERS_PER_STEP
     }

@@ -63,10 +63,16 @@ impl Pass {
             None => self.read(hub),
         };
         if result.is_err() {
-            self.batch.release(usize::MAX);
+            self.end(leaving);
         }
         leaving.append(&mut self.batch.leaving);
         result
+    }
+
+    /// Lets all watchers leave, with what they have received so far.
+    pub(super) fn end(&mut self, leaving: &mut Vec<(Member, Exit)>) {
+        self.batch.release(usize::MAX);
+        leaving.append(&mut self.batch.leaving);
     }
 
     #[seeded_bug(WatchBug::LaterCompactionTrusted, compacted.next() => newest.next())]

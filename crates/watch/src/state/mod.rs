@@ -27,6 +27,7 @@ use progress::ProgressTimer;
 use ring::{RevisionEvents, Ring};
 use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::Waker;
 use support::seeded_bugs::{SeededBug, seeded_bug};
 use watcher::{Entry, SyncState, WatcherSlab};
@@ -123,6 +124,7 @@ impl State {
 
     pub(crate) fn open(&mut self, queue: Arc<Queue>) -> u64 {
         self.streams_opened += 1;
+        queue.counters.streams.fetch_add(1, Ordering::Relaxed);
         let stream = Stream {
             queue,
             ids: BTreeMap::new(),
@@ -142,6 +144,7 @@ impl State {
         let Some(stream) = self.streams.remove(&stream_id) else {
             return UnsentResponses::default();
         };
+        stream.queue.counters.streams.fetch_sub(1, Ordering::Relaxed);
         let unsent = stream.queue.close(wakers);
         self.progress_timer.remove(stream_id);
         self.closed.push(stream.ids.into_values());

@@ -186,6 +186,18 @@ impl Ring {
         Revision(from.0 + unmatched.count() as i64)
     }
 
+    /// Returns whether the ring has the revisions from `from` on, and they take less than `bytes_max`.
+    pub(crate) fn has_within(&self, from: Revision, bytes_max: usize) -> bool {
+        let mut bytes = 0;
+        let newest_first = self.revisions.iter().rev();
+        let mut missed = newest_first.take_while(|events| events.revision() >= from);
+        from > self.evicted_up_to
+            && missed.all(|events| {
+                bytes += events.bytes();
+                bytes < bytes_max
+            })
+    }
+
     /// Removes everything. The next revision must come after `evicted_up_to`.
     pub(crate) fn reset(&mut self, evicted_up_to: Revision) {
         self.revisions.clear();

@@ -35,8 +35,18 @@ impl WatchSender {
     ///
     /// Returns the watch id; `None` if the request was rejected.
     pub fn create(&self, request: &WatchCreateRequest) -> Option<i64> {
-        self.shared
-            .update(|state, wakers| state.create(self.stream, request, wakers))
+        let replay_bytes = self.shared.options.short_replay_bytes;
+        let (watch_id, replay) = self.shared.update(|state, wakers| {
+            let watch_id = state.create(self.stream, request, wakers)?;
+            Some((
+                watch_id,
+                state.begin_short_replay(self.stream, watch_id, replay_bytes),
+            ))
+        })?;
+        if let Some(replay) = replay {
+            replay.run(&self.shared);
+        }
+        Some(watch_id)
     }
 
     /// Names the client for [`Hub::audience`](crate::Hub::audience).

@@ -56,7 +56,7 @@ pub trait QueueMemory: Send + Sync {
 pub(crate) struct Queue {
     memory: Option<Arc<dyn QueueMemory>>,
     inner: Mutex<Inner>,
-    counters: Arc<EventCounters>,
+    pub(crate) counters: Arc<EventCounters>,
     responses_max: usize,
     bytes_max: usize,
     joins_responses: bool,

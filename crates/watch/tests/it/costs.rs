@@ -359,3 +359,19 @@ fn filtered_events_cost_their_watchers_nothing() {
         300
     );
 }
+
+/// Fault: each watcher that resumes a few revisions back wakes the driver, or a long replay runs on an RPC thread.
+#[test]
+fn only_a_short_replay_needs_no_driver() {
+    let mut world = World::new(Options {
+        short_replay_bytes: 16 << 10,
+        ..Options::default()
+    });
+    let last = fill(&mut world, 1000);
+    let (_sender, mut responses) = open(&world, [request("k/".into(), "k0", last)]);
+    assert_eq!(world::poll(&mut responses).unwrap().events.len(), 10);
+    assert_eq!(world.hub.stats().slow_watchers, 0);
+    let (_sender, mut responses) = open(&world, [request("k/".into(), "k0", 2)]);
+    assert!(world::poll(&mut responses).is_none());
+    assert_eq!(world.hub.stats().slow_watchers, 1);
+}

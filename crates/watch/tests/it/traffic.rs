@@ -141,6 +141,7 @@ pub(crate) fn options() -> impl Strategy<Value = Options> {
         ring_revisions_max: ring,
         queue_responses_max: queue,
         queue_bytes_max: bytes,
+        short_replay_bytes: bytes % 2 * 4000,
         progress_interval: Duration::from_secs(100),
         ..Options::default()
     })

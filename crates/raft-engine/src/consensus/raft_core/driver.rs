@@ -169,8 +169,22 @@ impl RaftCore {
     }
 
     /// Sets the time since the start, and whether this member saves round trips. Call before each turn.
-    pub(crate) fn begin_turn(&mut self, now: Duration, saves_round_trips: bool) {
+    pub fn begin_turn(&mut self, now: Duration, saves_round_trips: bool) {
         (self.round_trips.now, self.round_trips.is_enabled) = (now, saves_round_trips);
+    }
+
+    /// Sets how long a follower on which nobody waits may hear of commits late, and whether this member has watchers.
+    pub fn delay_commit_notices(&mut self, delay: Duration, is_watched: bool) {
+        (self.commit_notices.delay, self.commit_notices.is_unwatched) = (delay, !is_watched);
+    }
+
+    /// Returns the time since the start at which a turn is due even without an event or a tick.
+    pub fn next_turn(&self) -> Option<Duration> {
+        self.commit_notices.due()
+    }
+
+    pub(crate) fn persisted(&self) -> u64 {
+        self.raft.persisted()
     }
 
     pub(crate) fn last_index(&self) -> u64 {

@@ -30,6 +30,7 @@ impl RaftCore {
             self.learner_batches
                 .requested(raft, message.from, self.round_trips.now);
         }
+        self.commit_notices.read(raft, &message, self.round_trips.now);
         self.lost_tail.read(raft, &message);
         match message.get_msg_type() {
             // A snapshot message without files cannot be installed.

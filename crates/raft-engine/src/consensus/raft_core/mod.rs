@@ -26,6 +26,7 @@ use super::proposals::{Admission, Proposer};
 use super::raft_node::RaftNode;
 use super::reads::Reads;
 use super::replication::acknowledgements::Acknowledgements;
+use super::replication::commit_notices::CommitNotices;
 use super::replication::grants::Grants;
 use super::replication::learner_batches::LearnerBatches;
 use super::replication::pacing::Pacing;
@@ -47,6 +48,7 @@ pub struct RaftCore {
     reads: Reads,
     grants: Grants,
     learner_batches: LearnerBatches,
+    commit_notices: CommitNotices,
     round_trips: RoundTrips,
     role: RoleTracker,
     suspicion: Suspicion,
@@ -74,6 +76,7 @@ impl RaftCore {
             reads: Reads::new(&options),
             grants: Grants::default(),
             learner_batches: LearnerBatches::default(),
+            commit_notices: CommitNotices::default(),
             round_trips: RoundTrips::default(),
             role: RoleTracker::new(&options, &mut raft),
             suspicion: Suspicion::new(options.pre_vote),
@@ -181,6 +184,7 @@ impl RaftCore {
         self.reads
             .advance(&mut self.raft, &self.grants, &self.round_trips);
         self.update_role();
+        self.commit_notices.advance(&mut self.raft, self.round_trips.now);
         self.learner_batches.advance(&mut self.raft, self.round_trips.now);
         let had_ready = self.process_ready();
         self.advance_applied();
@@ -266,6 +270,7 @@ impl RaftCore {
             self.receipts = Receipts::default();
             self.probes = Probes::default();
             self.learner_batches.role_changed();
+            self.commit_notices.role_changed();
         }
         if (now.term, now.leader) != (before.term, before.leader) {
             self.reads.leader_changed();
@@ -326,6 +331,7 @@ impl RaftCore {
             Receipts::stamp(&self.raft, &self.writes, message);
             self.health.add_report(&self.raft, &self.writes, message);
             Pacing::stamp(&self.raft, message);
+            self.commit_notices.stamp(message);
             self.round_trips
                 .stamp(&self.raft, self.reads.confirmations.round(), message);
         }

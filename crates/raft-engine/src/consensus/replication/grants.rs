@@ -16,8 +16,7 @@
 //! - Entries are queueing on the network, because reads would have to wait behind them.
 //! - The grant would save less time than it costs (`round_trips`).
 //!
-//! Without a grant, a commit is still announced immediately rather than with the next append, because watchers on followers
-//! are waiting for it.
+//! Without a grant, the leader announces each commit, unless nobody waits for it (`commit_notices`).
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -19,8 +19,8 @@ use crate::consensus::raft_node::RaftNode;
 const HOLD_MAX: Duration = Duration::from_millis(8);
 const BYTES_MAX: usize = 256 << 10;
 
-/// Time after a proposal or a read of a learner in which its appends are not held.
-const REQUEST_TIME: Duration = Duration::from_millis(50);
+/// Time after a proposal or a read of a member in which nothing is held back from it.
+pub(super) const REQUEST_TIME: Duration = Duration::from_millis(50);
 
 struct Batch {
     append: Message,

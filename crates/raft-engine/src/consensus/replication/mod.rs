@@ -2,6 +2,7 @@
 
 pub(crate) mod acknowledgements;
 pub(crate) mod catch_up;
+pub(super) mod commit_notices;
 pub(super) mod grants;
 pub(crate) mod learner_batches;
 pub(super) mod pacing;

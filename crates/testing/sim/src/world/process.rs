@@ -80,6 +80,8 @@ impl NodeSetup {
             raft: raft_engine::Tuning {
                 pre_vote: config.pre_vote,
                 one_round_trip: !config.is_older(self.host),
+                commit_notice_delay: raft_engine::Tuning::default().commit_notice_delay
+                    * u32::from(config.saves_wake_ups && !config.is_older(self.host)),
                 snapshot_count: config.snapshot_count,
                 log_retain_entries: config.catch_up_entries,
                 ..raft_engine::Tuning::default()
@@ -99,6 +101,7 @@ impl NodeSetup {
             },
             watch: watch::Options {
                 ring_revisions_max: config.ring_revisions,
+                short_replay_bytes: usize::from(config.saves_wake_ups) * 4096,
                 queue_responses_max: config.watch_queue,
                 progress_interval: Duration::from_millis(500),
                 ..watch::Options::default()

@@ -115,7 +115,16 @@ fn run_with_little_memory() {
     }
 }
 
+fn run_with_few_wake_ups() {
+    for seed in support::seeds(0..support::repetitions(24, 200)) {
+        let mut config = Plot::Faults.config(seed);
+        config.saves_wake_ups = true;
+        run_seed(seed, Some(config), false).unwrap_or_else(|failure| panic!("{failure}"));
+    }
+}
+
 full_tests! {
+    faults_with_few_wake_ups_cause_no_violation => run_with_few_wake_ups(),
     faults_with_little_memory_cause_no_violation => run_with_little_memory(),
     each_scenario_passes => run_each(Scenario::all().into_iter().map(Plot::Scenario)),
     each_scenario_of_damage_passes => run_each(Damage::ALL.map(Plot::Damage)),
