@@ -8,10 +8,12 @@
 # The first build compiles everything, RocksDB too. Later ones compile only what changed, thanks to the cache mount. That
 # needs BuildKit: Docker 23 or newer, or DOCKER_BUILDKIT=1 with an older one.
 
-FROM rust:1.100-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS toolchain
 RUN apt-get update \
     && apt-get install -y --no-install-recommends clang g++ libclang-dev make rsync \
     && rm -rf /var/lib/apt/lists/*
+
+FROM toolchain AS compile
 COPY . /source
 # `release` is the fastest server, `quick` the fastest build.
 ARG PROFILE=release
@@ -20,15 +22,25 @@ ARG PROFILE=release
 RUN --mount=type=cache,id=quorate,target=/cache,sharing=locked set -eu; \
     export CARGO_HOME=/cache/cargo QUORATE_CACHE="/cache/$(uname -m)"; \
     export CARGO_TARGET_DIR="$QUORATE_CACHE/target" CARGO_INCREMENTAL=0; \
-    mkdir -p "$QUORATE_CACHE/source" /out/usr/local/bin; \
+    mkdir -p "$QUORATE_CACHE/source" /programs; \
     rsync --recursive --links --perms --checksum --delete /source/ "$QUORATE_CACHE/source"; \
     cd "$QUORATE_CACHE/source"; \
     scripts/rocksdb; \
     eval "$(scripts/rocksdb --env)"; \
     cargo build --locked --profile "$PROFILE" -p server -p ctl -p utl --bin quorate --bin quoratectl --bin quorateutl; \
     for name in quorate quoratectl quorateutl; do \
-        strip -o "/out/usr/local/bin/$name" "$CARGO_TARGET_DIR/$PROFILE/$name"; \
-    done; \
+        strip -o "/programs/$name" "$CARGO_TARGET_DIR/$PROFILE/$name"; \
+    done
+
+# `--build-context programs=DIR` replaces this stage. The published images get the programs of scripts/release that way.
+FROM scratch AS programs
+COPY --from=compile /programs /
+
+FROM toolchain AS build
+COPY --from=programs /quorate /quoratectl /quorateutl /out/usr/local/bin/
+COPY . /source
+WORKDIR /source
+RUN set -eu; \
     install -m 755 config/image/quorate-start config/image/quorate-health /out/usr/local/bin/; \
     cc -O2 -Wall -Werror -o /out/usr/local/bin/quorate-chown config/image/quorate-chown.c; \
     install -m 644 -D config/node.yaml /out/etc/quorate/node.yaml; \

@@ -9,7 +9,7 @@ on:
   workflow_call:
     inputs:
       full:
-        description: Run the tests with their full counts of seeds, kills and fuzzing seconds
+        description: Test the packaged programs, with the full counts of seeds, kills and fuzzing seconds
         type: boolean
         default: false
 
@@ -50,6 +50,17 @@ jobs:
           sha256sum --check <<<"$SHA256  $name.tar.gz"
           tar --extract --file "$name.tar.gz"
           echo "ETCD_BIN=$PWD/$name/etcd" >>"$GITHUB_ENV"
+      - if: inputs.full
+        uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with:
+          name: packages-x86_64
+          path: ${{ runner.temp }}/programs
+      - if: inputs.full
+        name: Unpack the programs of the release
+        working-directory: ${{ runner.temp }}/programs
+        run: |
+          tar --extract --file quorate-*-linux-amd64.tar.gz --strip-components 1
+          echo "QUORATE_BINARIES=$PWD" >>"$GITHUB_ENV"
       # Network faults and full disks need root. The image raises the limit of open files for every user but root.
       - name: Run the tests as root
         env:

@@ -37,7 +37,7 @@ jobs:
           echo "version=$version" >>"$GITHUB_OUTPUT"
 
   tests:
-    needs: version
+    needs: packages
     permissions:
       contents: read
     uses: ./.github/workflows/ci.yml
@@ -76,13 +76,13 @@ jobs:
           if-no-files-found: error
 
   image:
-    needs: version
+    needs: packages
     strategy:
       fail-fast: false
       matrix:
         include:
-          - { runner: ubuntu-24.04, arch: amd64 }
-          - { runner: ubuntu-24.04-arm, arch: arm64 }
+          - { runner: ubuntu-24.04, arch: amd64, packages: x86_64 }
+          - { runner: ubuntu-24.04-arm, arch: arm64, packages: aarch64 }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     permissions:
@@ -92,12 +92,22 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/free-disk
-      - run: scripts/image --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with:
+          name: packages-${{ matrix.packages }}
+          path: dist
+      - name: Build the image from the programs of the release
+        run: |
+          mkdir "$RUNNER_TEMP/programs"
+          tar --extract --file dist/quorate-*.tar.gz --strip-components 1 --directory "$RUNNER_TEMP/programs"
+          scripts/image --build-context "programs=$RUNNER_TEMP/programs" \
+            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - run: scripts/checks/image
       - name: Build and test the images that replace etcd's and Bitnami's
         run: |
           for target in etcd etcd-bitnami; do
-            scripts/image --target "$target" --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+            scripts/image --target "$target" --build-context "programs=$RUNNER_TEMP/programs" \
+              --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
             docker run --rm "quorate-$target:local" etcd --version | grep -Fx "etcd Version: $COMPATIBLE_VERSION"
             scripts/checks/image --target "$target"
           done

@@ -90,6 +90,10 @@ pub(crate) fn reraise(signal: i32) -> ExitCode {
 /// Like [`reraise`], but never returns. Runs no destructors and no exit handlers: those of RocksDB wait for its compactions.
 pub(crate) fn exit(signal: i32) -> ! {
     telemetry::logging::flush();
+    // The build that scripts/release trains writes its counters in an exit handler.
+    if option_env!("QUORATE_TRAINING").is_some() {
+        std::process::exit(0);
+    }
     let status = if reraise(signal) == ExitCode::SUCCESS {
         0
     } else {
