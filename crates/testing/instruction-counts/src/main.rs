@@ -16,6 +16,7 @@ mod coordination;
 mod log;
 mod member;
 mod operations;
+mod tenants;
 
 use std::process::ExitCode;
 

@@ -1,8 +1,8 @@
 //! The operations whose instructions are counted. Each prepares a state that does not depend on the count.
 
-use crate::coordination;
 use crate::log::PlainDir;
 use crate::member::{GROUP, Member, fill};
+use crate::{coordination, tenants};
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -72,6 +72,16 @@ pub(crate) const ALL: &[Operation] = &[
         name: "renew",
         about: "a renewal of one of 3,000 leases at the leader, with its share of the checks for expiry",
         run: coordination::renew,
+    },
+    Operation {
+        name: "grant",
+        about: "a change of the role of one of 1,000 users",
+        run: tenants::grant,
+    },
+    Operation {
+        name: "permit",
+        about: "the check that such a user may use a lease with 5,000 keys",
+        run: tenants::permit,
     },
 ];
 

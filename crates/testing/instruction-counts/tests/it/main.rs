@@ -18,6 +18,8 @@ const COUNTED: &[(&str, u64)] = &[
     ("lock", 200),
     ("list", 200),
     ("renew", 20_000),
+    ("grant", 500),
+    ("permit", 2_000),
 ];
 /// Instructions of a range are reported per key.
 const KEYS_OF_A_RANGE: u64 = 1_000;
