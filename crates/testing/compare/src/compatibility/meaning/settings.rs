@@ -4,6 +4,8 @@ use super::Finding;
 use crate::compatibility::Build;
 use crate::start_diff::settings::{Input, observe_upgrade};
 
+const WITHOUT_EFFECT: &str = "a security setting must have an effect";
+
 /// Part of an input that the new version refuses on purpose, and the reason.
 const REFUSED: &[(&str, &str)] = &[
     ("election-timeout=050", "a leading zero always means octal"),
@@ -12,6 +14,16 @@ const REFUSED: &[(&str, &str)] = &[
         "a text is taken as it is written",
     ),
     ("ETCD_wal_dir=", "variables must be in capitals"),
+    (
+        "cert-file=missing|trusted-ca-file=missing|client-cert-auth=true",
+        WITHOUT_EFFECT,
+    ),
+    (
+        "peer-cert-allowed-cn=a|peer-cert-allowed-hostname=b",
+        WITHOUT_EFFECT,
+    ),
+    ("ETCD_CA_FILE=a", WITHOUT_EFFECT),
+    ("{ca-file: a}", WITHOUT_EFFECT),
 ];
 
 pub(super) fn compare(input: &Input, old: &Build, new: &Build) -> Finding {
