@@ -2,16 +2,14 @@
 //!
 //! One watch at a time asks for progress. Only if that shows a new revision do the others ask too.
 
-use super::Watches;
+use super::{PROGRESS_SPACING, Watches};
 use rpc_client::ProgressCheck;
 use std::sync::Weak;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Requests that are sent together, and the time until the next ones. A round over 5,000 watches then takes a third of the
-/// five minutes of history that Kubernetes keeps.
-const BATCH: usize = 50;
-const BATCH_PAUSE: Duration = Duration::from_secs(1);
+/// Requests that are sent together, and then share their packets and wake-ups.
+const BATCH: u32 = 100;
 /// Time for the response that shows the cluster's revision. A later one counts in the next round.
 const RESPONSE_TIME: Duration = Duration::from_millis(200);
 
@@ -28,9 +26,9 @@ pub(super) async fn run(watches: Weak<Watches>) -> Option<()> {
         watches.state.lock().request_progress(scout);
         sleep(RESPONSE_TIME).await;
         let outdated = watches.update(|hub| hub.outdated_upstream_watches());
-        for (number, batch) in outdated.chunks(BATCH).enumerate() {
+        for (number, batch) in outdated.chunks(BATCH as usize).enumerate() {
             if number > 0 {
-                sleep(BATCH_PAUSE).await;
+                sleep(PROGRESS_SPACING * BATCH).await;
             }
             let state = watches.state.lock();
             batch.iter().for_each(|id| state.request_progress(*id));

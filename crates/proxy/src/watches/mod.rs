@@ -40,7 +40,8 @@ use tonic_prost::{ProstDecoder, ProstEncoder};
 const PAUSE: Duration = Duration::from_millis(100);
 /// Time after which a request for progress is repeated. Members ignore it until the watch has caught up.
 const PROGRESS_RETRY: Duration = Duration::from_secs(1);
-/// Time that each upstream watch adds to that, if there are many. It limits the repeated requests to 1,000 per second.
+/// Average time between two requests for progress that no client waits for. With more, the last of many quiet watches
+/// would be older than a short history.
 const PROGRESS_SPACING: Duration = Duration::from_millis(1);
 
 /// The watches of all clients.
