@@ -1,8 +1,9 @@
-//! Reads the log backward for a range of keys. For a few keys it follows their chains, so that the changes of other keys
-//! cost nothing.
+//! Reads the log backward for a range of keys. If a few keys have a long run of other keys' changes before them, it
+//! follows their chains instead.
 
 use super::chains::KeyHistory;
-use crate::format::{first_key_of, log_revision};
+use crate::format::kv::Fields;
+use crate::format::{LogRow, first_key_of, log_revision};
 use crate::read::version::missing_in_log;
 use crate::{MvccBug, Result, View};
 use model::{KeyRange, Revision, RevisionKey};
@@ -11,8 +12,12 @@ use std::ops::{Bound, ControlFlow};
 use storage::ColumnFamily;
 use support::seeded_bugs::seeded_bug;
 
-/// Every call looks up each of the keys first, and a step along a chain costs several rows of a scan.
-const CHAINS_MAX: usize = 256;
+/// Following chains begins with a lookup for each key, and each call does that again.
+const CHAINS_MAX: usize = 64;
+/// Small rows of other keys that cost a scan about as much as one such lookup.
+const ROWS_PER_CHAIN: usize = if cfg!(debug_assertions) { 1 } else { 32 };
+/// A row counts once more for each this many bytes.
+const ROW_BYTES: usize = 4 << 10;
 
 /// Receives a change with its row of `log`.
 type Visitor<'a> = dyn FnMut(RevisionKey, &[u8]) -> Result<ControlFlow<()>> + 'a;
@@ -30,22 +35,27 @@ impl View {
         if before <= oldest {
             return Ok(None);
         }
-        if let Some(keys) = self.few_keys(range)? {
-            return self.follow_chains(&keys, oldest, before, visit);
-        }
-        let (oldest, before) = (oldest.encode(), before.encode());
-        let bounds = (Bound::Included(&oldest[..]), Bound::Excluded(&before[..]));
+        let (keys, mut passed) = (self.few_keys(range)?, 0);
+        let (first, end) = (oldest.encode(), before.encode());
+        let bounds = (Bound::Included(&first[..]), Bound::Excluded(&end[..]));
         let mut cursor = self.snapshot.scan(ColumnFamily::Log, bounds)?;
         while let Some((row_key, row)) = cursor.prev()? {
             let at = log_revision(row_key)?;
-            if visit(at, row)?.is_break() {
+            if let Some(keys) = &keys
+                && !range.contains(Fields::parse(LogRow::parse(row)?.row.kv)?.key)
+            {
+                passed += 1 + row.len() / ROW_BYTES;
+                if passed >= ROWS_PER_CHAIN * keys.len() {
+                    return self.follow_chains(keys, oldest, at, visit);
+                }
+            } else if visit(at, row)?.is_break() {
                 return Ok(Some(at));
             }
         }
         Ok(None)
     }
 
-    /// Returns the keys that have a history in a range, also deleted ones; `None` if a scan of the log is cheaper.
+    /// Returns the keys that have a history in a range, also deleted ones; `None` if there are many.
     fn few_keys(&self, range: &KeyRange) -> Result<Option<Vec<Vec<u8>>>> {
         if *range == KeyRange::all() {
             return Ok(None);

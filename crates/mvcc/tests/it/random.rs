@@ -406,7 +406,7 @@ fn compare_key_history(view: &View, model: &Model, random: &mut SplitMix64) {
         |event: &&Event| (event.revision, event.sub) < (main, before.sub) && event.revision > model.compacted;
     let expected = model.events.iter().rev().filter(is_readable);
     let expected = expected.filter(|event| range.contains(&event.key));
-    // The chains visit no other keys.
+    // Of so few keys, no others are visited.
     let found = view.history_before(&range, before, usize::MAX, usize::MAX, &|_| true);
     let found = found.unwrap().changes.into_iter().map(|change| change.kv);
     assert_eq!(
