@@ -33,10 +33,7 @@ pub(crate) struct LeaseState {
     pub(crate) is_proposed: bool,
     /// The lease is from before the promotion, and was not renewed since.
     pub(crate) is_inherited: bool,
-    #[expect(
-        clippy::box_collection,
-        reason = "eight bytes, not 24, for the many leases without keys"
-    )]
+    /// Boxed, to take eight bytes instead of 24 in the many leases without keys.
     pub(crate) keys: Option<Box<KeySet>>,
 }
 

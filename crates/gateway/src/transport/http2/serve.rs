@@ -72,7 +72,7 @@ enum Ended {
     /// Output must still be sent.
     ByServer,
     /// Output is dropped.
-    ByEviction,
+    Evicted,
 }
 
 impl From<io::Error> for Ended {
@@ -151,7 +151,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
             let has_read = self.receive(now, cx)?;
             // The next turn can come after those of a thousand others, which would all keep their uncharged input.
             if self.client.memory.is_evicted() {
-                return Err(Ended::ByEviction);
+                return Err(Ended::Evicted);
             }
             self.poll_calls();
             let was_blocked = self.is_blocked;
