@@ -16,6 +16,8 @@ use support::seeded_bugs::seeded_bug;
 const CHAINS_MAX: usize = 64;
 /// Small rows of other keys that cost a scan about as much as one such lookup.
 const ROWS_PER_CHAIN: usize = if cfg!(debug_assertions) { 1 } else { 32 };
+/// The same for a step along a chain, which each of their own rows saves the scan.
+const ROWS_PER_STEP: usize = ROWS_PER_CHAIN / 4;
 /// A row counts once more for each this many bytes.
 const ROW_BYTES: usize = 4 << 10;
 
@@ -35,7 +37,7 @@ impl View {
         if before <= oldest {
             return Ok(None);
         }
-        let (keys, mut passed) = (self.few_keys(range)?, 0);
+        let (keys, mut passed) = (self.few_keys(range)?, 0usize);
         let (first, end) = (oldest.encode(), before.encode());
         let bounds = (Bound::Included(&first[..]), Bound::Excluded(&end[..]));
         let mut cursor = self.snapshot.scan(ColumnFamily::Log, bounds)?;
@@ -50,6 +52,8 @@ impl View {
                 }
             } else if visit(at, row)?.is_break() {
                 return Ok(Some(at));
+            } else {
+                passed = passed.saturating_sub(ROWS_PER_STEP);
             }
         }
         Ok(None)
