@@ -333,17 +333,17 @@ groups:
         annotations:
           summary: "Anyone who can reach the peer port of {{ $labels.instance }} has full access"
           runbook_url: http://localhost:2379/console/docs/reference/alerts.md#openpeerport
-      - alert: SettingsDoNotFit
+      - alert: SettingsMismatch
         expr: quorate_problem{kind="settings"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "The settings of {{ $labels.instance }} don't match its cluster"
-          runbook_url: http://localhost:2379/console/docs/reference/alerts.md#settingsdonotfit
-      - alert: WorkKeepsFailing
+          runbook_url: http://localhost:2379/console/docs/reference/alerts.md#settingsmismatch
+      - alert: BackgroundTaskFailing
         expr: quorate_problem{kind="failing_work"} == 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} keeps failing in its background work"
-          runbook_url: http://localhost:2379/console/docs/reference/alerts.md#workkeepsfailing
+          runbook_url: http://localhost:2379/console/docs/reference/alerts.md#backgroundtaskfailing

@@ -114,7 +114,7 @@ impl State {
         let (pending, health) = (self.pending(now), self.health.lock().clone());
         if let Some(([one, other], _)) = health.contest {
             return Some(format!(
-                "continuous backup has two timelines that a restore could mean, {one} and {other}: stop the cluster \
+                "continuous backup has two conflicting timelines, {one} and {other}: stop the cluster \
                  that should not use this destination, and run `quorateutl backup choose` for the right timeline"
             ));
         }

@@ -70,8 +70,8 @@ pub(super) fn of(kind: Kind) -> Row {
         Kind::DataDiffers => row(Critical, Member, OwnCheck, "DataDiffers"),
         Kind::SplitBrain => row(Critical, Cluster, OwnCheck, "SplitBrain"),
         Kind::DivergedPeer => row(Critical, Cluster, Named, "SplitBrain"),
-        Kind::Settings => row(Critical, Member, Named, "SettingsDoNotFit"),
-        Kind::FailingWork => row(Warning, Member, Named, "WorkKeepsFailing"),
+        Kind::Settings => row(Critical, Member, Named, "SettingsMismatch"),
+        Kind::FailingWork => row(Warning, Member, Named, "BackgroundTaskFailing"),
         // A member with a later version has found it.
         Kind::Unknown => Row {
             severity: Warning,

@@ -199,7 +199,7 @@ fn quorum(overview: &OverviewResponse, cut_off: &[u64], found: &mut Found) {
                 (0, false) => format!("There is no leader: {alive} of {total} voting members respond, and {quorum} are needed."),
                 _ => format!("The quorum is in doubt: {alive} of {total} voting members respond, and {quorum} are needed."),
             },
-            "This is the view of one member. If it is only cut off, the others still work: ask each of them first.\n\
+            "This is the view of one member. If it is only partitioned, the others still work: ask each of them first.\n\
              Safe: start the missing members, and repair the network. No acknowledged write is lost.\n\
              Not safe while they may return: forcing a new cluster, a restore, or deleting data.\n\
              See docs/recover/outage.md#no-quorum. If the majority is lost for good: docs/recover/outage.md#continue-from-one-member",

@@ -23,6 +23,14 @@ use crate::output::{is_terminal, write_error_text, write_out, write_styled};
 use std::fmt::Display;
 use std::io::Write;
 
+/// Returns a number with a noun whose plural ends in "s".
+pub(crate) fn counted(count: impl Display, noun: &str) -> String {
+    match count.to_string().as_str() {
+        "1" => format!("1 {noun}"),
+        count => format!("{count} {noun}s"),
+    }
+}
+
 /// Prints results in the format that was asked for, and keeps everything else out of it.
 #[derive(Clone, Copy, Debug)]
 pub struct Printer {

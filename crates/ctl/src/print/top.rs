@@ -1,6 +1,7 @@
 //! The overview that `top` shows.
 
 use super::console::{columns, padded, printable, time};
+use super::counted;
 use crate::go;
 use rpc_client::pb::quorate::console::v1::finding::Kind;
 use rpc_client::pb::quorate::console::v1::problem::Severity;
@@ -40,13 +41,13 @@ fn version(overview: &OverviewResponse) -> String {
 pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> String {
     let leader = now.members.iter().find(|member| member.id == now.leader);
     let mut out = format!(
-        "{}, {} members, leader {}, revision {}, {} keys, {} leases\n",
+        "{}, {}, leader {}, revision {}, {}, {}\n",
         version(now),
-        now.members.len(),
+        counted(now.members.len(), "member"),
         leader.map_or_else(|| "none".to_owned(), name),
         now.header.unwrap_or_default().revision,
-        now.keys,
-        now.leases,
+        counted(now.keys, "key"),
+        counted(now.leases, "lease"),
     );
     let own = now.header.unwrap_or_default().member_id;
     if let Some(own) = now

@@ -56,7 +56,7 @@ impl Availability {
         let is_cut_off = is_alone && (self.is_cut_off || (lost > 1 && !is_reconnecting));
         if std::mem::replace(&mut self.is_cut_off, is_cut_off) != is_cut_off {
             let text = if is_cut_off {
-                "Reaches no other member. Either it is cut off, or they have all stopped."
+                "Reaches no other member. Either it is partitioned from them, or they have all stopped."
             } else {
                 "Reaches other members again."
             };

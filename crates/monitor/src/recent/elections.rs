@@ -127,7 +127,7 @@ impl NewLeader {
             _ if has_handed_over => "handed over",
             _ if self.was_paused => "was paused",
             None if previous.runs_etcd => "runs etcd, which does not tell why it stopped leading",
-            None => "has stopped or is cut off",
+            None => "has stopped or is unreachable",
             Some(status) if time_ms - status.uptime_us / 1000 >= earliest_ms => "has restarted",
             Some(_) if led.leader == self.now.leader => "had lost contact with the majority",
             Some(_) => "still runs: the others did not hear it in time, or it stepped down",

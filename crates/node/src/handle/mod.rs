@@ -176,7 +176,7 @@ impl Handle {
     }
 
     /// Subscribes to whether this member is so far behind the leader that its clients should use another one. The same
-    /// holds while its settings do not fit the cluster, which [`Maintenance::status`] explains.
+    /// holds while its settings don't match the cluster's, which [`Maintenance::status`] explains.
     pub fn lag_watch(&self) -> watch::Receiver<bool> {
         self.node.leadership.lagging.subscribe()
     }

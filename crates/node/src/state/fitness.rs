@@ -37,11 +37,11 @@ impl Fitness {
             if self.problems.insert(problem, reason.clone()).is_none() {
                 tracing::error!(
                     reason,
-                    "settings do not fit the cluster; this member is not ready"
+                    "settings don't match the cluster's; this member is not ready"
                 );
             }
         } else if let Some(resolved) = self.problems.remove(&problem) {
-            tracing::info!(resolved, "settings fit the cluster again");
+            tracing::info!(resolved, "settings match the cluster's again");
         }
     }
 }

@@ -59,8 +59,8 @@ impl Conflict {
                 urls.join(", ")
             ),
             Conflict::SecondCluster(urls) => format!(
-                "this member has diverged: the data directory {dir} has a history of its own, but the cluster at {} has \
-                 other data and lists this address as its member. {choice}",
+                "this member has diverged: the data directory {dir} belongs to a separate cluster, but the cluster at {} \
+                 has other data and lists this address as its member. {choice}",
                 urls.join(", ")
             ),
             Conflict::Dropped(urls) => format!(

@@ -194,7 +194,7 @@ async fn try_complete(
             reasons,
             "no member has supplied a store for the repair; will retry. The files are unchanged. If no member has intact \
              data, restore the cluster from a backup, or start with --auto-repair=false to read what is left. If the others \
-             run etcd or an older version, replace this member (see docs/operate/members.md#replace-one-member)"
+             run etcd, replace this member (see docs/operate/members.md#replace-one-member)"
         );
         sources.extend(further_sources(repair.record(), network, &sources).await);
         sleep(backoff.pause()).await;

@@ -5,7 +5,7 @@ use crate::command::args::{none, single};
 use crate::context::{Context, ask_password};
 use crate::exit::{Failure, Result, report};
 use crate::manual::Page;
-use crate::print::{Format, Printer, Report};
+use crate::print::{Format, Printer, Report, counted};
 use clap::{ArgAction, Subcommand};
 use rpc_client::pb::authpb::UserAddOptions;
 use rpc_client::pb::etcdserverpb::{
@@ -201,9 +201,9 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
             let leases = tokio::time::timeout(Duration::from_secs(2), count_leases(&client, name)).await;
             let response = client.user_change_password(request).await?;
             if let Ok(Some(leases @ 1..)) = leases {
-                let noun = if leases == 1 { "lease" } else { "leases" };
+                let leases = counted(leases, "lease");
                 print_error!(
-                    "Warning: {name} holds {leases} {noun}. Clients that still use the old password will lose their \
+                    "Warning: {name} holds {leases}. Clients that still use the old password will lose their \
                      registrations and locks. See docs/operate/users.md#rotate-a-password"
                 );
             }

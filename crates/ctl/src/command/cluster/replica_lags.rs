@@ -30,7 +30,7 @@ pub(crate) async fn print(context: &Context, client: &Client, members: &[Member]
     let replicas = replicas.ok().and_then(|fetched| fetched.ok()).unwrap_or_default();
     for (Member { id, name, .. }, fault) in learners.into_iter().zip(faults) {
         let line = match (replicas.iter().find(|replica| replica.member == *id), fault) {
-            (_, Some(Fault::CutOff)) => format!("Learner {name} is cut off: it has no leader."),
+            (_, Some(Fault::CutOff)) => format!("Learner {name} cannot reach a leader."),
             (Some(replica), _) => {
                 let (ms, entries) = (replica.lag_us as f64 / 1000.0, replica.lag_entries);
                 format!("Replica {name} lags by {ms:.1} ms and {entries} entries.")

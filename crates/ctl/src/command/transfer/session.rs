@@ -4,7 +4,7 @@ use crate::blocking::BlockingClient;
 use crate::command::args::to_bytes;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use crate::print::Printer;
+use crate::print::{Printer, counted};
 use crate::undo;
 use bytes::Bytes;
 use import::prefix::{CallError, Cluster, Error, RunError};
@@ -84,7 +84,7 @@ pub(super) fn rollback_command(program: &str, prefix: &[u8], revision: i64) -> S
 
 /// Returns a number of keys in words.
 pub(super) fn keys(count: usize) -> String {
-    format!("{count} {}", if count == 1 { "key" } else { "keys" })
+    counted(count, "key")
 }
 
 /// Converts the error of a read at a revision that the user has chosen.

@@ -107,7 +107,7 @@ impl Cluster {
 fn elections_have_their_reason() {
     let mut cluster = Cluster::new();
     cluster.members[2].status = None;
-    let reason = "2! Elected leader (term 3). The previous leader m3 has stopped or is cut off.";
+    let reason = "2! Elected leader (term 3). The previous leader m3 has stopped or is unreachable.";
     assert_eq!(cluster.elect(2), ["3! Does not respond: refused.", reason]);
 
     let mut cluster = Cluster::new();
@@ -234,7 +234,7 @@ fn the_successor_tells_a_handover_from_a_crash() {
         ),
         (
             false,
-            "2! Elected leader (term 3). The previous leader m3 has stopped or is cut off.",
+            "2! Elected leader (term 3). The previous leader m3 has stopped or is unreachable.",
         ),
     ] {
         let mut cluster = Cluster::new();
@@ -260,7 +260,7 @@ fn a_member_does_not_blame_the_others_for_its_own_outage() {
     cluster.time_ms += 10_000;
     assert_eq!(
         cluster.poll(),
-        ["1 Reaches no other member. Either it is cut off, or they have all stopped."]
+        ["1 Reaches no other member. Either it is partitioned from them, or they have all stopped."]
     );
     assert!(cluster.poll().is_empty());
     cluster.members[1] = healthy[1].clone();

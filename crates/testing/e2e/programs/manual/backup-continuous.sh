@@ -66,7 +66,7 @@ cp "$KEY" b1/etc/quorate
 quorateutl snapshot restore node1/backup.db --data-dir b1/var/lib/quorate --name b1 \
     --initial-cluster b1=https://10.1.0.1:2380 --initial-advertise-peer-urls https://10.1.0.1:2380 2>/dev/null
 start b1
-is_reported() { quoratectl endpoint status | grep 'two timelines that a restore could mean'; }
+is_reported() { quoratectl endpoint status | grep 'two conflicting timelines'; }
 await is_reported
 end TERM b1
 fails quorateutl backup verify --from bucket --quick 2>/dev/null

@@ -148,7 +148,7 @@ async fn events_explain_elections() {
     quoratectl(&cluster.endpoints()).ok(&["move-leader", &id]);
     shows(&["events"], format!("The previous leader m{first} handed over.")).await;
     cluster.members[second].kill();
-    let stopped = format!("The previous leader m{second} has stopped or is cut off.");
+    let stopped = format!("The previous leader m{second} has stopped or is unreachable.");
     shows(&["events", "--warnings"], stopped).await;
 
     // Times are known for the revisions since the first look at the store.

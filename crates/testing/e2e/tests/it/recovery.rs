@@ -143,7 +143,7 @@ async fn a_member_that_is_restored_beside_its_quorum_yields() {
     ]);
     cluster.members[0].start();
     assert!(!cluster.members[0].wait(TIMEOUT).await.success());
-    assert!(cluster.members[0].log().contains("has a history of its own"));
+    assert!(cluster.members[0].log().contains("belongs to a separate cluster"));
     assert!(has(&cluster, 2, "late").await);
 }
 

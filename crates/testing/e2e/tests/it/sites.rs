@@ -307,7 +307,7 @@ async fn a_promotion_asks_the_old_site_itself() {
     cluster.start_all();
     eventually(TIMEOUT, async || {
         let (_, list) = ctl(&endpoints[..1], &["member", "list"]);
-        ensure!(list.contains("Learner m1 is cut off"), "{list}");
+        ensure!(list.contains("Learner m1 cannot reach a leader"), "{list}");
         Ok(())
     })
     .await;
