@@ -2,7 +2,7 @@
 replicaCount: 5
 image:
   repository: registry.example.com/infra/quorate
-  tag: 0.6.0
+  tag: 0.7.0
 imagePullSecrets:
   - name: registry
 settings:
