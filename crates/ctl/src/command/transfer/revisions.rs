@@ -42,9 +42,8 @@ struct Row {
 
 pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Result {
     let client = context.client().await?;
-    let range = KeyRange::prefix(prefix.clone());
     let (mut rows, compacted) =
-        progress::during(changes(&client, &range, limit), "Searching the history").await?;
+        progress::during(changes(&client, prefix, limit), "Searching the history").await?;
     let mut history = History::new(&client);
     for row in &mut rows {
         // etcd has no times, and the list is useful without them.
@@ -103,10 +102,10 @@ async fn offer(client: &Client, program: &str, prefix: &Bytes, row: &Row, compac
 }
 
 /// Like [`undoable`], with one row for all revisions of a bulk operation, and with authors.
-async fn changes(client: &Client, range: &KeyRange, limit: usize) -> rpc_client::Result<(Vec<Row>, i64)> {
+async fn changes(client: &Client, prefix: &Bytes, limit: usize) -> rpc_client::Result<(Vec<Row>, i64)> {
     let mut revisions_max = limit;
     loop {
-        let (mut rows, compacted) = undoable(client, range, revisions_max).await?;
+        let (mut rows, compacted) = undoable(client, prefix, revisions_max).await?;
         attribute(client, &mut rows).await;
         let has_older = rows.len() == revisions_max;
         let oldest = rows.last().map_or(0, |row| row.revision);
@@ -160,10 +159,10 @@ fn join(rows: Vec<Row>) -> Vec<Row> {
 }
 
 /// Like [`search`], without rows for keys that have got a lease since, which a rollback skips too.
-async fn undoable(client: &Client, range: &KeyRange, limit: usize) -> rpc_client::Result<(Vec<Row>, i64)> {
+async fn undoable(client: &Client, prefix: &Bytes, limit: usize) -> rpc_client::Result<(Vec<Row>, i64)> {
     let mut leased = HashSet::new();
     loop {
-        let (rows, compacted) = search(client, range, limit, &leased).await?;
+        let (rows, compacted) = search(client, prefix, limit, &leased).await?;
         let known = leased.len();
         for row in &rows {
             let key = Bytes::copy_from_slice(&row.first_key);
@@ -194,15 +193,24 @@ fn is_undoable(event: &kv::Event) -> bool {
 /// Returns the newest rows first, and the compacted revision if the search has reached it.
 async fn search(
     client: &Client,
-    range: &KeyRange,
+    prefix: &Bytes,
     limit: usize,
     skipped: &HashSet<Bytes>,
 ) -> rpc_client::Result<(Vec<Row>, i64)> {
+    let (range, mut history) = (&KeyRange::prefix(prefix.clone()), History::new(client));
     let mut last = revision(&client.range(probe(range)).await?.header);
     let mut rows = Vec::new();
     let mut compacted = 0;
     let mut window = FIRST_WINDOW;
     while rows.len() < limit && last > compacted.max(1) {
+        // A replay reads the changes of all keys. Quorate can tell where those of the prefix end, but etcd cannot.
+        match history.newest(prefix, 1, last).await {
+            Ok(Some(change)) if change.revision > history.compacted().max(compacted) => {
+                last = change.revision
+            }
+            Ok(_) => return Ok((rows, history.compacted().max(compacted))),
+            Err(_) => {}
+        }
         let base = (last - window).max(compacted).max(1);
         match replay(client, range, base, last, limit - rows.len(), skipped).await {
             Err(rpc_client::Error::WatchEnded(end)) if end.compact_revision > compacted => {

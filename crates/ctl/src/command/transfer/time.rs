@@ -47,7 +47,7 @@ pub(super) fn parse_past(text: &str) -> Result<i64, String> {
 /// A revision that changed a prefix.
 #[derive(Clone, Copy)]
 pub(super) struct Change {
-    revision: i64,
+    pub(super) revision: i64,
     /// `None` for a revision that is older than the member's record.
     pub(crate) time: Option<RevisionTime>,
 }
@@ -69,6 +69,10 @@ pub(super) struct History<'a> {
 impl History<'_> {
     pub(super) fn new(client: &Client) -> History<'_> {
         History { client, compacted: 0 }
+    }
+
+    pub(super) fn compacted(&self) -> i64 {
+        self.compacted
     }
 
     /// Returns the newest change of a prefix from revision `first` to `last`.

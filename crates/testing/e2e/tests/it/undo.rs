@@ -160,6 +160,34 @@ async fn large_prefix(it: &Fixture) {
     it.check("import app.json --prune -w json", 0, "\"written\":1}");
 }
 
+/// Fault: the list skips a change between long runs of other keys' changes, or misses a compaction within such a run.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_passes_the_changes_of_other_keys() {
+    let it = Fixture::new(Cluster::start(1).await);
+    let mut client = it.cluster.client().await;
+    let mut revisions = Vec::new();
+    for key in ["app/a", "app/b", "app/c"] {
+        let response = client.put(key, "v", None).await.unwrap();
+        revisions.insert(0, response.header().unwrap().revision());
+        let others = (0..1100).map(|_| {
+            let mut client = client.kv_client();
+            async move { client.put("other", "v", None).await.unwrap() }
+        });
+        futures::future::join_all(others).await;
+    }
+    let listed = |end: &str| -> Vec<i64> {
+        let list = it.check("rollback app/", 0, end);
+        let numbers = list.lines().filter_map(|line| line.split_whitespace().next());
+        numbers.filter_map(|number| number.parse().ok()).collect()
+    };
+    assert_eq!(listed(""), revisions);
+    for (compacted, left) in [(revisions[2] + 500, 2), (revisions[1], 1), (revisions[0] + 1, 0)] {
+        client.compact(compacted, None).await.unwrap();
+        let end = format!("before revision {compacted} has been compacted");
+        assert_eq!(listed(&end), revisions[..left]);
+    }
+}
+
 /// Fault: the list suggests a rollback that changes nothing.
 async fn changes_that_cannot_be_undone(it: &Fixture) {
     let lease = it
