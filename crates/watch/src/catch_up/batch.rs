@@ -319,14 +319,25 @@ impl Batch {
 
     /// Lets up to `count` watchers leave, at the beginning of the batch.
     pub(super) fn release(&mut self, count: usize) {
+        self.release_while(count, Exit::Done, |_| true);
+    }
+
+    /// Lets up to `count` ended watchers leave, until it meets another. That is enough to stop reading for nobody.
+    pub(super) fn release_ended(&mut self, count: usize) {
+        self.release_while(count, Exit::Blocked, |member| {
+            member.watcher.queue.has_ended(&member.watcher)
+        });
+    }
+
+    fn release_while(&mut self, count: usize, exit: Exit, leaves: fn(&mut Member) -> bool) {
         for _ in 0..count {
             let member = match self.groups.iter_mut().next() {
-                Some((&id, group)) => group.members.pop().inspect(|_| self.remove_if_empty(id)),
-                None => self.waiting.pop_front(),
+                Some((&id, group)) => group.members.pop_if(leaves).inspect(|_| self.remove_if_empty(id)),
+                None => self.waiting.pop_front_if(leaves),
             };
             let Some(member) = member else { return };
             let next = member.next.max(self.from);
-            self.leaving.push((Member { next, ..member }, Exit::Done));
+            self.leaving.push((Member { next, ..member }, exit));
         }
     }
 

@@ -151,6 +151,8 @@ impl Pass {
         }
         if last.is_none() || self.batch.from > end {
             self.batch.release(WATCHERS_PER_STEP);
+        } else {
+            self.batch.release_ended(WATCHERS_PER_STEP);
         }
         Ok(())
     }

@@ -321,6 +321,11 @@ impl Queue {
         inner.push(response.into(), 0, ItemKind::Events { fragment: false }, wakers);
     }
 
+    /// Returns whether a watcher of this queue will receive no more events.
+    pub(crate) fn has_ended(&self, watcher: &Watcher) -> bool {
+        watcher.is_cancelled() || self.inner.lock().closed
+    }
+
     /// Queues a control response. `ends` is the watcher that receives no events after it.
     pub(crate) fn enqueue_control(
         &self,

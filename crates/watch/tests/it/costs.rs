@@ -68,6 +68,33 @@ fn events(responses: &[WatchResponse]) -> usize {
     responses.iter().map(|response| response.events.len()).sum()
 }
 
+/// Fault: the rest of the history is read for a watcher that was canceled, or whose client has left.
+#[test]
+fn a_replay_ends_with_its_last_watcher() {
+    let mut world = without_ring();
+    (0..10_000).for_each(|_| _ = put(&mut world, "other"));
+    put(&mut world, "quiet");
+    let read = |world: &mut World| {
+        let before = world.backend.calls(Operation::Scan);
+        while world.hub.tick(world.now).unwrap() == Some(world.now) {}
+        world.backend.calls(Operation::Scan) - before
+    };
+    for (is_closed, has_company) in [(false, false), (true, false), (true, true)] {
+        let (sender, responses) = open(&world, [request("quiet".into(), "", 2)]);
+        let mut company = has_company.then(|| open(&world, [request("quiet".into(), "", 2)]));
+        world.hub.tick(world.now).unwrap();
+        match is_closed {
+            true => drop((sender, responses)),
+            false => sender.cancel(0),
+        }
+        let rows = read(&mut world);
+        match &mut company {
+            Some((_, responses)) => assert_eq!(events(&world::drain(responses)), 1),
+            None => assert!(rows < 2000, "{rows} rows"),
+        }
+    }
+}
+
 /// Fault: each missed change loads its previous version, or each thousand watchers read the history again.
 #[test]
 fn the_history_is_read_once_and_previous_versions_only_on_request() {
