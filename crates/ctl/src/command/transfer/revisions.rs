@@ -203,13 +203,16 @@ async fn search(
     let mut compacted = 0;
     let mut window = FIRST_WINDOW;
     while rows.len() < limit && last > compacted.max(1) {
-        // A replay reads the changes of all keys. Quorate can tell where those of the prefix end, but etcd cannot.
-        match history.newest(prefix, 1, last).await {
-            Ok(Some(change)) if change.revision > history.compacted().max(compacted) => {
-                last = change.revision
+        // A replay reads the changes of all keys, so it skips those that it can.
+        if let Some((changed, now_compacted)) = history.last_change(prefix, last).await {
+            compacted = compacted.max(now_compacted);
+            if changed <= compacted {
+                break;
             }
-            Ok(_) => return Ok((rows, history.compacted().max(compacted))),
-            Err(_) => {}
+            if last - changed >= FIRST_WINDOW {
+                window = FIRST_WINDOW;
+            }
+            last = changed;
         }
         let base = (last - window).max(compacted).max(1);
         match replay(client, range, base, last, limit - rows.len(), skipped).await {

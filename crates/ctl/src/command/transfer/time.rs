@@ -47,7 +47,7 @@ pub(super) fn parse_past(text: &str) -> Result<i64, String> {
 /// A revision that changed a prefix.
 #[derive(Clone, Copy)]
 pub(super) struct Change {
-    pub(super) revision: i64,
+    revision: i64,
     /// `None` for a revision that is older than the member's record.
     pub(crate) time: Option<RevisionTime>,
 }
@@ -64,15 +64,24 @@ pub(super) struct History<'a> {
     client: &'a Client,
     /// The compacted revision in the last response.
     compacted: i64,
+    /// Whether the last response left out keys that the user may not read.
+    is_restricted: bool,
 }
 
 impl History<'_> {
     pub(super) fn new(client: &Client) -> History<'_> {
-        History { client, compacted: 0 }
+        History {
+            client,
+            compacted: 0,
+            is_restricted: false,
+        }
     }
 
-    pub(super) fn compacted(&self) -> i64 {
-        self.compacted
+    /// Returns the newest revision up to `last` that has changed a prefix, or else 0, and the compacted revision. Returns
+    /// `None` if the server cannot tell, as etcd cannot, or if it hides some keys from the user.
+    pub(super) async fn last_change(&mut self, prefix: &Bytes, last: i64) -> Option<(i64, i64)> {
+        let change = self.newest(prefix, 1, last).await.ok()?;
+        (!self.is_restricted).then_some((change.map_or(0, |change| change.revision), self.compacted))
     }
 
     /// Returns the newest change of a prefix from revision `first` to `last`.
@@ -94,7 +103,7 @@ impl History<'_> {
         let mut responses = self.client.history(request).await?;
         let mut newest = None;
         while let Some(response) = responses.next().await.transpose()? {
-            self.compacted = response.compact_revision;
+            (self.compacted, self.is_restricted) = (response.compact_revision, response.restricted);
             if let Some(event) = response.changes.first().and_then(|change| change.event.as_ref()) {
                 newest = Some(Change {
                     revision: kv::key_value(&event.kv)?.mod_revision,

@@ -237,6 +237,9 @@ async fn prefixes_are_rolled_back_exported_and_imported() {
         "Changed 1 of 1",
     );
     it.check("--user=ada:secret export --all", 1, "permission denied");
+    // The first key of a prefix says nothing about the others.
+    it.check("--user=root:secret role grant-permission app read shop/", 0, "");
+    it.check("--user=ada:secret rollback shop/", 1, "permission denied");
 }
 
 #[needs(etcd)]
