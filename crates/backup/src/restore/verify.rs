@@ -55,7 +55,9 @@ pub fn verify(context: &Context<'_>, only: Option<Timeline>, depth: Depth) -> Re
             let missing = verified
                 .newest
                 .and_then(|reached| shortfall(&known, &usage, timeline, &request, reached));
-            if verified.problems.is_empty() {
+            // Without its key, an object only looks like a gap.
+            let is_locked = inventory.damaged.values().any(|reason| crate::lacks_key(reason));
+            if verified.problems.is_empty() && !is_locked {
                 verified
                     .problems
                     .extend(missing.map(|missing| missing.to_string()));

@@ -187,6 +187,29 @@ async fn a_lost_cluster_is_restored_to_any_point() {
     assert!(found.starts_with(&format!("{expected}, {after}, ")), "{found}");
 }
 
+/// Fault: without the key, a backup whose encryption was turned on later seems to have lost its end.
+#[tokio::test(flavor = "multi_thread")]
+async fn verify_asks_only_for_the_missing_key() {
+    let (storage, secrets) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let key = secrets.path().join("key");
+    std::fs::write(&key, "7f".repeat(32)).unwrap();
+    let mut cluster = setup(storage.path()).start(1).await;
+    wait_uploaded(storage.path(), put(&cluster, "key", "plain").await).await;
+    cluster.members[0].stop().await;
+    let flag = format!("--backup-encryption-key-file={}", key.display());
+    cluster.members[0].replace_flag("backup-encryption-key-file", &[flag]);
+    cluster.members[0].start();
+    cluster.wait_ready().await;
+    wait_uploaded(storage.path(), put(&cluster, "key", "secret").await).await;
+    cluster.members[0].stop().await;
+
+    let (_, output) = refused(&["backup", "verify", "--from", text(storage.path())]);
+    assert!(
+        output.contains("it is encrypted") && !output.contains("has a gap"),
+        "{output}"
+    );
+}
+
 /// Fault: a damaged backup is noticed only when it is needed.
 #[tokio::test(flavor = "multi_thread")]
 async fn verify_finds_damaged_objects() {
