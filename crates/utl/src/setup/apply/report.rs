@@ -10,9 +10,9 @@ use crate::Result;
 use crate::setup::authority::{self, CA, PEER, PEER_CA, SERVER};
 use crate::setup::description::FILE;
 use crate::setup::folder::{AUTHORITIES, CLIENTS, MEMBERS, SECRETS};
-use crate::setup::installer;
 use crate::setup::replacement::Stage;
 use crate::setup::settings::{CONFIG, Difference};
+use crate::setup::{installer, proxy};
 use rpc_client::pb::authpb::permission::Type;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -133,6 +133,11 @@ impl Session<'_> {
                 format!("{CLIENTS}/{name}/{name}.pem"),
                 &self.folder.certificate(CLIENTS, &name, &name)?,
             );
+            // Not every client has a proxy.
+            let stem = proxy::stem(&name);
+            if let Ok(certificate) = self.folder.certificate(CLIENTS, &name, &stem) {
+                note_date(format!("{CLIENTS}/{name}/{stem}.pem"), &certificate);
+            }
         }
         for ca in [CA, PEER_CA] {
             note_date(
