@@ -46,22 +46,14 @@ pub fn verify(context: &Context<'_>, only: Option<Timeline>, depth: Depth) -> Re
         return Ok(verified);
     }
     let newest = select(&known, &usage, &request).ok();
-    let timelines = known.timelines.keys().copied();
+    let (timelines, mut missing) = (known.timelines.keys().copied(), None);
     for timeline in timelines.filter(|timeline| only.is_none_or(|only| only == *timeline)) {
         let replay = check_contents(context, &mut inventory, &known, timeline, &mut verified.problems)?;
         if Some(timeline) == newest {
             verified.newest = replay.as_ref().map(Replay::point);
             verified.hash = replay.as_ref().map(Replay::hash).transpose()?;
-            let missing = verified
-                .newest
-                .and_then(|reached| shortfall(&known, &usage, timeline, &request, reached));
-            // Without its key, an object only looks like a gap.
-            let is_locked = inventory.damaged.values().any(|reason| crate::lacks_key(reason));
-            if verified.problems.is_empty() && !is_locked {
-                verified
-                    .problems
-                    .extend(missing.map(|missing| missing.to_string()));
-            }
+            let reached = verified.newest.filter(|_| verified.problems.is_empty());
+            missing = reached.and_then(|reached| shortfall(&known, &usage, timeline, &request, reached));
         }
     }
     // The retention can have removed objects meanwhile.
@@ -70,6 +62,12 @@ pub fn verify(context: &Context<'_>, only: Option<Timeline>, depth: Depth) -> Re
         .damaged
         .iter()
         .filter(|(path, _)| inventory.is_listed(path));
+    // Without its key, an object only looks like a gap.
+    if !damaged.clone().any(|(_, reason)| crate::lacks_key(reason)) {
+        verified
+            .problems
+            .extend(missing.map(|missing| missing.to_string()));
+    }
     verified
         .problems
         .extend(damaged.map(|(path, reason)| format!("{path}: {reason}")));

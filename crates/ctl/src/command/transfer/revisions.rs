@@ -190,7 +190,7 @@ fn is_undoable(event: &kv::Event) -> bool {
     }
 }
 
-/// Returns the newest rows first, and the compacted revision if the search has reached it.
+/// Returns the newest rows first, and the compacted revision if the search has learned it.
 async fn search(
     client: &Client,
     prefix: &Bytes,

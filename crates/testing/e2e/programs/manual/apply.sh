@@ -84,7 +84,7 @@ start_writer "$SETUP/clients/shop"
 echo 'max-txn-ops: 200' >>10.0.0.2/etc/quorate/quorate.yaml
 fails apply --dry-run -w json >status.json
 [ "$(jq -c '[.members[].changedByHand]' status.json)" = '[[],["quorate.yaml"],[]]' ]
-[ "$(jq '.certificates | length' status.json)" = 11 ]
+[ "$(jq '.certificates | length' status.json)" = 13 ]
 cp 10.0.0.2/etc/quorate/quorate.yaml edited
 describe 's/priority: 7/priority: 8/'
 describe 's/node\([13]\): \(.*\)/node\1: {address: \2, settings: {leader-priority: null}}/'

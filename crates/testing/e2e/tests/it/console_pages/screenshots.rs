@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// Services, their instances, and the instances' addresses and zones.
 const INSTANCES: [(&str, &str, &str, &str); 5] = [
@@ -38,7 +38,8 @@ impl Prompt {
         let input = self.0.stdin.as_mut().expect("a pipe");
         input.write_all(format!("{command}\n").as_bytes()).await.unwrap();
         loop {
-            let line = self.1.next_line().await.unwrap().expect("quorate dev still runs");
+            let line = timeout(Duration::from_secs(100), self.1.next_line()).await;
+            let line = line.expect(answer).unwrap().expect("quorate dev still runs");
             if line.contains(answer) {
                 return line;
             }
@@ -87,7 +88,9 @@ async fn screenshots() {
     tab.wait_for("Boolean(document.querySelector('.diff'))").await;
     tab.screenshot(&file("console-keys")).await;
 
-    prompt.enter("del sample/services/ --prefix", "3").await;
+    prompt
+        .enter("del sample/services/ --prefix -w json", "deleted")
+        .await;
     let mut instances = Vec::new();
     for instance in INSTANCES {
         instances.push(register(endpoint, instance));
