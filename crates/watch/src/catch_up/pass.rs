@@ -151,7 +151,8 @@ impl Pass {
         }
         if last.is_none() || self.batch.from > end {
             self.batch.release(WATCHERS_PER_STEP);
-        } else {
+        } else if self.batch.revisions == Batch::REVISIONS_MAX {
+            // A shorter batch has had events, whose delivery finds out whether their watchers have ended.
             self.batch.release_ended(WATCHERS_PER_STEP);
         }
         Ok(())
