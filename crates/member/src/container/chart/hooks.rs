@@ -19,6 +19,8 @@ use tracing::{info, warn};
 const DRAIN_TIME: Duration = Duration::from_secs(5);
 /// Rounds without a leader after which there is no quorum left to protect. An election takes fewer.
 const LEADERLESS_ROUNDS: u32 = 5;
+/// Time in which a pod that has removed its old member adds the new one. Until then, the release only seems smaller.
+const REJOIN_TIME: Duration = Duration::from_secs(5);
 /// Time that a scale-down waits for a quorum. Outlasts old addresses in a DNS cache.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(35);
 /// Time that a scale-down may take once it has found a quorum.
@@ -58,7 +60,15 @@ pub(super) async fn pre_stop() -> Result<(), String> {
 }
 
 async fn may_stop(release: &Release, pod: u32, access: &Access, metrics: &Metrics) -> bool {
-    let cluster = access.ask(release, pod).await.ok().flatten();
+    let ask = async || access.ask(release, pod).await.ok().flatten();
+    let mut cluster = ask().await;
+    if cluster
+        .as_ref()
+        .is_some_and(|cluster| cluster.members.len() < release.replicas as usize)
+    {
+        sleep(REJOIN_TIME).await;
+        cluster = ask().await;
+    }
     // The release may have grown since this pod has started.
     let count = release.replicas.max(metrics.known.len() as u32);
     let others = network::pods(release, count).await.filter(|other| *other != pod);

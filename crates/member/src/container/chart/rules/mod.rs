@@ -49,6 +49,8 @@ support::seeded_bugs::declare! {
         AnyMemberCounts,
         /// Members count for the remaining quorum although they do not reach each other.
         IgnoresPartition,
+        /// One of two voters stops although a third is about to join.
+        JoiningVoterIsIgnored,
         /// A failed DNS lookup counts as proof that a pod does not exist.
         FailedLookupIsMissing,
         /// A DNS server that knows no name of the Kubernetes cluster is believed.

@@ -4,7 +4,7 @@
 //! them from each other. And a StatefulSet begins a rollout with its last pod, even if another one is down.
 //!
 //! A pod doesn't wait if the quorum is already lost, if all pods are being deleted, or if there are fewer than three
-//! voters.
+//! voters, including those that are still joining.
 
 use super::ChartBug;
 use super::release::{Member, Release};
@@ -78,7 +78,7 @@ impl View<'_> {
         let count = self.voter_count();
         let voters = BTreeMap::from_iter(self.probes.iter().filter_map(|probe| self.voter(probe)));
         // One or two voters can never spare a member.
-        if count < 3 || self.are_all_terminating(&voters) {
+        if count + self.joining_count() < 3 || self.are_all_terminating(&voters) {
             return true;
         }
         let remaining = Vec::from_iter(voters.iter().filter(|(_, voter)| voter.outlasts_us));
@@ -98,6 +98,16 @@ impl View<'_> {
         // The metrics do not tell voters from replicas.
         let limit = self.release.voters.map_or(usize::MAX, |voters| voters as usize);
         self.metrics.known.len().min(limit)
+    }
+
+    /// Returns the number of learners that will become voters, such as the replacement of a pod that has lost its volume.
+    #[seeded_bug(ChartBug::JoiningVoterIsIgnored, member.is_learner => false)]
+    fn joining_count(&self) -> usize {
+        let will_vote = |pod| !self.release.is_replica(pod);
+        let members = self.members.unwrap_or_default().iter();
+        members
+            .filter(|member| member.is_learner && member.pod.is_some_and(will_vote))
+            .count()
     }
 
     fn member(&self, id: u64) -> Option<&Member> {

@@ -23,6 +23,8 @@ struct Pod {
 struct World {
     /// The pods from this number on are replicas.
     voters: u32,
+    /// Whether the pod after two voters is a learner that will become the third.
+    is_joining: bool,
     pods: Vec<Pod>,
     /// Two pods that do not reach each other.
     cut: Option<[u32; 2]>,
@@ -57,7 +59,12 @@ impl World {
             // A member that is both partitioned and hidden cannot be told from one that is down.
             cut: (!is_noisy && random.random_bool(0.3)).then_some(pair),
             can_log_in: random.random_bool(0.8),
+            is_joining: (voters, count) == (2, 3) && random.random_bool(0.5),
         }
+    }
+
+    fn future_voters(&self) -> u32 {
+        self.voters + u32::from(self.is_joining)
     }
 
     fn numbers(&self) -> std::ops::Range<u32> {
@@ -135,7 +142,7 @@ impl World {
         let members = Vec::from_iter(self.numbers().map(|pod| (pod, pod >= self.voters)));
         let members = listed(DOMAIN, FIRST_ID, &members).filter(|_| self.can_log_in);
         let release = Release {
-            voters: Some(self.voters),
+            voters: Some(self.future_voters()),
             ..release(self.pods.len() as u32)
         };
         let others = self.numbers().filter(|other| *other != pod);
@@ -168,7 +175,7 @@ impl World {
             }
             // An old pod may stop at the same time, unless it waits for a deleted pod with a higher number.
             let has_left = |pod: u32| pod > highest && self.pod(pod).is_old && self.pod(pod).is_deleted;
-            let is_expendable = self.voters < 3 || !has_survivor;
+            let is_expendable = self.future_voters() < 3 || !has_survivor;
             ensure(
                 is_expendable || self.has_quorum(|pod| !has_left(pod)),
                 "loses the quorum",
@@ -182,7 +189,8 @@ impl World {
                 .iter()
                 .all(|pod| is_plain(pod) && !(pod.is_old && pod.is_deleted));
         let mut waiting = (0..self.voters).filter(|pod| is_waiting(self.pod(*pod)));
-        let is_needless = |waiting| self.voters < 3 || !has_survivor || self.has_quorum(|pod| pod != waiting);
+        let is_needless =
+            |waiting| self.future_voters() < 3 || !has_survivor || self.has_quorum(|pod| pod != waiting);
         ensure(
             !(is_transparent && waiting.any(is_needless)),
             "waits for nothing",
