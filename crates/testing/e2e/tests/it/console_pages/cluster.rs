@@ -225,6 +225,10 @@ async fn the_leader_hands_over_and_is_removed() {
     let old = cluster.leader().await;
     let new = (old + 1) % 3;
     let mut tab = browser.tab().await;
+    // A member that has just started learns the time of the election from the leader, which must therefore still lead.
+    let election = format!("m{old} Elected leader");
+    tab.open(&address(&cluster.members[new], "events")).await;
+    wait_for_match(&mut tab, EVENTS, &election).await;
     open_for_editing(&mut tab, &cluster.members[new]).await;
     press(&mut tab, &format!("Make m{new} the leader")).await;
     tab.wait_for_text(&format!("quoratectl move-leader m{new}")).await;
@@ -253,7 +257,7 @@ async fn the_leader_hands_over_and_is_removed() {
     .await;
     tab.click("nav .long", "Events").await;
     wait_for_match(&mut tab, EVENTS, &format!("membership m{old} Was removed")).await;
-    wait_for_match(&mut tab, EVENTS, &format!("m{old} Elected leader")).await;
+    wait_for_match(&mut tab, EVENTS, &election).await;
 }
 
 /// Fault: the page offers changes that must fail, or prints flags with which the new member does not start.
