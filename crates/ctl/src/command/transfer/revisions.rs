@@ -1,6 +1,6 @@
 //! Lists the latest changes of a prefix that a rollback can undo. A watch replays them, which works with etcd too.
 
-use super::session::{OTHER_SOURCES, probe};
+use super::session::{BEFORE_RESTORE, OTHER_SOURCES, probe};
 use super::time::History;
 use crate::command::attribution::batches;
 use crate::context::{Context, revision};
@@ -78,6 +78,11 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
     }
     if rows.len() == limit {
         print_error!("There may be older changes. Use --limit to get them.");
+    } else if compacted > 0
+        && let Some((changed, removed)) = history.last_change(prefix, compacted).await
+        && changed > removed.max(0)
+    {
+        print_error!("The cluster was restored at revision {compacted}.\n{BEFORE_RESTORE}");
     } else if compacted > 0 {
         print_error!("The history before revision {compacted} has been compacted.\n{OTHER_SOURCES}");
     }

@@ -5,7 +5,7 @@
 //! full store its own writes can push them out of the history, and deletes the file when it has finished.
 
 use super::review::{Review, ReviewFlags};
-use super::session::{self, OTHER_SOURCES, Session, failure, history_failure};
+use super::session::{self, BEFORE_RESTORE, OTHER_SOURCES, Session, failure, history_failure};
 use super::{revisions, saved, time};
 use crate::context::Context;
 use crate::exit::{Cause, Failure, Result};
@@ -91,6 +91,10 @@ fn undo(session: &mut Session, flags: &ReviewFlags, prefix: Bytes, named: &Revis
     let change = Change::read(&mut session.cluster, named, &prefix, &std::env::temp_dir());
     let change = change.map_err(|error| match error {
         ChangeError::Run(error) => failure(error),
+        ChangeError::Compacted(revision) if session.is_before_restore(&prefix, revision) => {
+            let message = format!("the cluster has been restored since revision {revision}");
+            Failure::error(message).with_line(Some(BEFORE_RESTORE))
+        }
         ChangeError::Compacted(_) | ChangeError::LostBeginning(_) => {
             Failure::error(error).with_line(Some(OTHER_SOURCES))
         }

@@ -18,6 +18,11 @@ pub(super) const OTHER_SOURCES: &str = "Older values may still be in one of thes
     a snapshot:            quorateutl backup restore-prefix PREFIX --from FILE\n  \
     the continuous backup: quorateutl backup restore-prefix PREFIX --from URL --to-time TIME";
 
+/// How to reach changes that a watch cannot replay, because a restore has made all watchers list again.
+pub(super) const BEFORE_RESTORE: &str = "Changes from before a restore can't be undone one by one. To return to a revision from that time:\n  \
+    quoratectl history --prefix PREFIX\n  \
+    quoratectl rollback PREFIX --to-revision REVISION";
+
 /// What a command needs on its own thread.
 pub(super) struct Session {
     pub(crate) cluster: BlockingClient,
@@ -48,6 +53,15 @@ impl Session {
     pub(super) fn revision(&mut self, range: &KeyRange) -> Result<i64> {
         let response = self.cluster.range(probe(range)).map_err(Failure::error)?;
         Ok(crate::context::revision(&response.header))
+    }
+
+    /// Returns whether a restore, rather than a compaction, is the reason why a revision cannot be replayed.
+    pub(super) fn is_before_restore(&mut self, prefix: &Bytes, revision: i64) -> bool {
+        let read = RangeRequest {
+            revision: revision - 1,
+            ..probe(&KeyRange::prefix(prefix.clone()))
+        };
+        read.revision > 0 && self.cluster.range(read).is_ok()
     }
 
     /// See [`Printer::say`].

@@ -478,6 +478,44 @@ async fn the_list_of_revisions_continues_before_a_recovery() {
     }
 }
 
+/// Fault: the history from before a restore is called compacted, although a rollback can still reach it.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_way_to_the_history_before_a_restore_is_shown() {
+    let old = Fixture::new(Cluster::start(1).await);
+    for value in ["good", "bad"] {
+        old.check(&format!("put app/a {value}"), 0, "OK");
+    }
+    old.check("snapshot save s.db", 0, "");
+    let mut cluster = Setup::default().prepare(1);
+    let member = &cluster.members[0];
+    crate::restore::ok(&[
+        "snapshot",
+        "restore",
+        old.cluster.dir().join("s.db").to_str().unwrap(),
+        &format!("--name={}", member.name),
+        &format!("--data-dir={}", member.data_dir().display()),
+        &format!("--initial-cluster={}", cluster.initial_cluster()),
+        &format!("--initial-advertise-peer-urls={}", member.peer_url()),
+    ]);
+    cluster.start_all();
+    cluster.wait_ready().await;
+    let it = Fixture::new(cluster);
+
+    for (line, code) in [("rollback app/", 0), ("rollback --change=3", 1)] {
+        let text = it.check(line, code, "rollback PREFIX --to-revision");
+        assert!(!text.contains("compacted"), "{text}");
+    }
+    it.check("history --prefix app/", 0, "revision 2: created app/a");
+    it.check("rollback app/ --to-revision=2 --yes", 0, "");
+    assert_eq!(it.keys().await, [(b"app/a".to_vec(), b"good".to_vec())]);
+
+    let status = it.check("get app/a -w json", 0, "");
+    let status: Value = serde_json::from_str(&status).unwrap();
+    it.check(&format!("compaction {}", status["header"]["revision"]), 0, "");
+    it.check("rollback app/", 0, "has been compacted");
+    it.check("rollback --change=3", 1, "have been compacted");
+}
+
 /// Faults: a deletion is too large for one response, or an undo that fills the store loses the values that it has not written.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_deletion_is_read_whole_and_saved_if_its_undo_fails() {
