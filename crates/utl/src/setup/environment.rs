@@ -9,7 +9,7 @@ pub(super) const ENVIRONMENT: &str = "env";
 pub(super) fn text(name: &str, folder: &Path, endpoints: &str) -> String {
     let folder = quote(&folder.to_string_lossy());
     let text = format!(
-        r#"# Makes quoratectl and etcdctl connect as {name}. Load it into your shell with: . ./{ENVIRONMENT}
+        r#"# Makes quoratectl and etcdctl connect with the certificate of {name}. Load it into your shell with: . ./{ENVIRONMENT}
 export ETCDCTL_ENDPOINTS=
 quorate_folder=$(cd -- "$(dirname -- "${{BASH_SOURCE:-$0}}")" >/dev/null && pwd)
 [ -f "$quorate_folder/{name}.key" ] || quorate_folder={folder}

@@ -171,8 +171,14 @@ for n in 2 4; do ssh root@10.0.0.$n "$(grep -e --plan printed)"; done
 for n in 1 2 4; do ssh root@10.0.0.$n systemctl start quorate; done
 await quoratectl endpoint health
 
-# A machine is reinstalled while the others are down. It must not create a cluster.
+# No disk is mounted.
 for n in 1 2 4; do ssh root@10.0.0.$n systemctl stop quorate; done
+DISKS=(10.0.0.{1,2}/lib/quorate 10.0.0.4/lib/disk)
+for disk in "${DISKS[@]}"; do mv "$disk" "$disk.away" && mkdir "$disk"; done
+refused 'no machine has data' apply
+for disk in "${DISKS[@]}"; do rmdir "$disk" && mv "$disk.away" "$disk"; done
+
+# A machine is reinstalled while the others are down. It must not create a cluster.
 rm -r 10.0.0.2/etc/quorate 10.0.0.2/lib/quorate/*
 refused 'no voter answers' apply
 ssh root@10.0.0.2 systemctl start quorate

@@ -4,7 +4,7 @@ use super::machine::{Inspection, Kind};
 use super::plan::Step;
 use super::preview::Problem;
 use super::session::Session;
-use super::state::State;
+use super::state::{Data, State};
 use super::users;
 use crate::Result;
 use crate::setup::authority::{self, CA, PEER, PEER_CA, SERVER};
@@ -383,6 +383,11 @@ impl Session<'_> {
             Problem::NoQuorum if self.survey.members.is_some() => format!(
                 "the cluster is running on machines that {FILE} does not have, and is left as it is. To move it, keep one of them \
                  in the description until the new members have joined."
+            ),
+            Problem::NoQuorum if state.members.iter().all(|member| member.has(|it| it.data == Data::None)) => format!(
+                "no machine has data. If the disks are only not mounted, mount them. Otherwise follow docs/recover/restore.md. Only \
+                 if the cluster has never run, allow its creation again with: {}",
+                installer::allow_command(self.folder)
             ),
             Problem::NoQuorum => format!(
                 "no voter answers with a quorum{}. Start the members that are down with `systemctl start --no-block quorate`, or \
