@@ -37,6 +37,8 @@ pub enum ChangeError {
     Future(i64),
     #[error("the values from before revision {0} have been compacted")]
     Compacted(i64),
+    #[error("the cluster has been restored since revision {0}")]
+    BeforeRestore(i64),
     #[error(
         "this change began at revision {0}, which has been compacted or which this member has no record of. Undoing the \
          rest would undo only a part of it. To return a prefix to an earlier state instead, use --to-revision"
@@ -112,7 +114,13 @@ impl Change {
         };
         for range in &ranges {
             let result = cluster.events(range, &revisions, &mut visit);
-            let result = result.map_err(|source| failure(range.start(), first, source))?;
+            let result = result.map_err(|source| match failure(range.start(), first, source) {
+                // A restore ends the history for watches, so that watchers list again, but not for reads.
+                ChangeError::Compacted(_) if check_retained(cluster, range, first).is_ok() => {
+                    ChangeError::BeforeRestore(first)
+                }
+                error => error,
+            })?;
             result.map_err(RunError::from)?;
             // Afterwards, because etcd leaves out a previous version that was compacted in the meantime.
             check_retained(cluster, range, first)?;

@@ -91,10 +91,7 @@ fn undo(session: &mut Session, flags: &ReviewFlags, prefix: Bytes, named: &Revis
     let change = Change::read(&mut session.cluster, named, &prefix, &std::env::temp_dir());
     let change = change.map_err(|error| match error {
         ChangeError::Run(error) => failure(error),
-        ChangeError::Compacted(revision) if session.is_before_restore(&prefix, revision) => {
-            let message = format!("the cluster has been restored since revision {revision}");
-            Failure::error(message).with_line(Some(BEFORE_RESTORE))
-        }
+        ChangeError::BeforeRestore(_) => Failure::error(error).with_line(Some(BEFORE_RESTORE)),
         ChangeError::Compacted(_) | ChangeError::LostBeginning(_) => {
             Failure::error(error).with_line(Some(OTHER_SOURCES))
         }

@@ -55,15 +55,6 @@ impl Session {
         Ok(crate::context::revision(&response.header))
     }
 
-    /// Returns whether a restore, rather than a compaction, is the reason why a revision cannot be replayed.
-    pub(super) fn is_before_restore(&mut self, prefix: &Bytes, revision: i64) -> bool {
-        let read = RangeRequest {
-            revision: revision - 1,
-            ..probe(&KeyRange::prefix(prefix.clone()))
-        };
-        read.revision > 0 && self.cluster.range(read).is_ok()
-    }
-
     /// See [`Printer::say`].
     pub(super) fn say(&self, line: &str) -> Result {
         Ok(self.printer.say(line)?)

@@ -505,6 +505,11 @@ async fn the_way_to_the_history_before_a_restore_is_shown() {
         let text = it.check(line, code, "rollback PREFIX --to-revision");
         assert!(!text.contains("compacted"), "{text}");
     }
+    for line in ["user add root:pw", "user add ada:pw --prefix=app/", "auth enable"] {
+        it.check(line, 0, "");
+    }
+    it.check("rollback --change=3 --user=ada:pw", 1, "has been restored");
+    it.check("auth disable --user=root:pw", 0, "");
     it.check("history --prefix app/", 0, "revision 2: created app/a");
     it.check("rollback app/ --to-revision=2 --yes", 0, "");
     assert_eq!(it.keys().await, [(b"app/a".to_vec(), b"good".to_vec())]);
