@@ -175,7 +175,7 @@ await quoratectl endpoint health
 for n in 1 2 4; do ssh root@10.0.0.$n systemctl stop quorate; done
 DISKS=(10.0.0.{1,2}/lib/quorate 10.0.0.4/lib/disk)
 for disk in "${DISKS[@]}"; do mv "$disk" "$disk.away" && mkdir "$disk"; done
-refused 'no machine has data' apply
+refused 'no machine in cluster.yaml has data' apply
 for disk in "${DISKS[@]}"; do rmdir "$disk" && mv "$disk.away" "$disk"; done
 
 # A machine is reinstalled while the others are down. It must not create a cluster.

@@ -4,7 +4,7 @@ use super::machine::{Inspection, Kind};
 use super::plan::Step;
 use super::preview::Problem;
 use super::session::Session;
-use super::state::{Data, State};
+use super::state::{Data, Member, State};
 use super::users;
 use crate::Result;
 use crate::setup::authority::{self, CA, PEER, PEER_CA, SERVER};
@@ -135,7 +135,8 @@ impl Session<'_> {
             );
             // Not every client has a proxy.
             let stem = proxy::stem(&name);
-            if let Ok(certificate) = self.folder.certificate(CLIENTS, &name, &stem) {
+            if self.folder.has(CLIENTS, &name, &format!("{stem}.pem")) {
+                let certificate = self.folder.certificate(CLIENTS, &name, &stem)?;
                 note_date(format!("{CLIENTS}/{name}/{stem}.pem"), &certificate);
             }
         }
@@ -350,6 +351,7 @@ impl Session<'_> {
                 .and_then(|member| self.survey.errors.get(&member.client_url));
             error.map(|error| format!(" ({error})")).unwrap_or_default()
         };
+        let is_empty = |member: &Member| member.has(|it| it.data == Data::None);
         match problem {
             Problem::Unreachable(name) => {
                 let failure = self.inspections.get(name).and_then(|found| found.as_ref().err());
@@ -384,9 +386,10 @@ impl Session<'_> {
                 "the cluster is running on machines that {FILE} does not have, and is left as it is. To move it, keep one of them \
                  in the description until the new members have joined."
             ),
-            Problem::NoQuorum if state.members.iter().all(|member| member.has(|it| it.data == Data::None)) => format!(
-                "no machine has data. If the disks are only not mounted, mount them. Otherwise follow docs/recover/restore.md. Only \
-                 if the cluster has never run, allow its creation again with: {}",
+            Problem::NoQuorum if self.survey.answers.is_empty() && state.members.iter().all(is_empty) => format!(
+                "no machine in {FILE} has data. If the disks are only not mounted, mount them. If a former machine still has its data, \
+                 follow docs/recover/outage.md, and otherwise docs/recover/restore.md. Only if the cluster has never run, allow its \
+                 creation again with: {}",
                 installer::allow_command(self.folder)
             ),
             Problem::NoQuorum => format!(
