@@ -284,7 +284,7 @@ pub(crate) fn watchers(response: &WatchersResponse, member_name: &dyn Fn(u64) ->
         cells
     });
     let table = table("STATE,MEMBER,USER,ADDRESS,LIBRARY", 0, rows);
-    format!("{table}Watchers: {count}. Still waiting for revision {revision}: {behind}.\n")
+    format!("{table}Watchers: {count}. Of these, {behind} have not received revision {revision}.\n")
 }
 
 /// Returns the end of the first line of a change.

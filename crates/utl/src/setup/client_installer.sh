@@ -70,6 +70,7 @@ finish() {
     # A running proxy reads new certificates by itself, and its application keeps its connection.
     action=start
     for file in proxy.sh env; do cmp -s "$STAGED/$file" "$FOLDER/$file" || action=restart; done
+    if [ $action = restart ] && [ -e "$FOLDER/proxy.sh" ]; then echo "Restarting the proxy, because its settings have changed."; fi
     getent group "$ACCOUNT" >/dev/null || groupadd --system "$ACCOUNT"
     getent passwd "$ACCOUNT" >/dev/null ||
         useradd --system --gid "$ACCOUNT" --home-dir /nonexistent --no-create-home --shell /usr/sbin/nologin "$ACCOUNT"

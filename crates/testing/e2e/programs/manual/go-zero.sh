@@ -35,6 +35,8 @@ await is_listed orders
 run 'quoratectl services'
 printed 10.0.0.4:8021
 within "$GROUP" 4 'caller /var/lib/12.yaml' | grep -x SERVING
+echo 'limit: 10' >workstation/orders.yaml
+run 'quoratectl import'
 
 # A neighbor can neither read the key nor use the proxy with a certificate of its own.
 refused 'Permission denied' within quorate-web 4 "cat $FOLDERS/shop/shop.key"

@@ -295,7 +295,7 @@ impl Run<'_> {
                 .map(|name| folder.path(CLIENTS, name).display().to_string()),
         );
         self.printer.write_text(&format!(
-            "These folders are new or have changed. Give them to their clients:\n{}",
+            "These folders are new or have changed. Give them to their clients, with `setup installer` if they use a proxy:\n{}",
             list(&paths)
         ))
     }
