@@ -7,7 +7,7 @@ use super::progress::{Progress, ROUND};
 use super::rules::release::Release;
 use super::rules::reply::Lookup;
 use super::rules::scale_down::{ScaleDown, Step};
-use super::rules::stop::{Metrics, View};
+use super::rules::stop::{Metrics, Stop, THIRD_POD, View};
 use super::volume::Volume;
 use crate::container::variables::required;
 use futures::future::join_all;
@@ -19,8 +19,6 @@ use tracing::{info, warn};
 const DRAIN_TIME: Duration = Duration::from_secs(5);
 /// Rounds without a leader after which there is no quorum left to protect. An election takes fewer.
 const LEADERLESS_ROUNDS: u32 = 5;
-/// Time in which a pod that has removed its old member adds the new one. Until then, the release only seems smaller.
-const REJOIN_TIME: Duration = Duration::from_secs(5);
 /// Time that a scale-down waits for a quorum. Outlasts old addresses in a DNS cache.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(35);
 /// Time that a scale-down may take once it has found a quorum.
@@ -37,11 +35,14 @@ pub(super) async fn pre_stop() -> Result<(), String> {
     sleep(DRAIN_TIME).await;
     let mut progress = Progress::default();
     let mut leaderless = 0;
+    let (start, mut stop) = (Instant::now(), Stop::default());
     while leaderless < LEADERLESS_ROUNDS {
         match Metrics::parse(&network::get_own("/metrics").await) {
             Some(metrics) if metrics.is_learner => break,
             Some(metrics) if metrics.has_leader => {
-                if may_stop(&release, pod, &access, &metrics).await || is_uninstalled(&release).await {
+                let now = start.elapsed();
+                let decide = |view: &View| stop.may_stop(now, view);
+                if look(&release, pod, &access, &metrics, decide).await || is_uninstalled(&release).await {
                     break;
                 }
                 leaderless = 0;
@@ -59,28 +60,28 @@ pub(super) async fn pre_stop() -> Result<(), String> {
     Ok(())
 }
 
-async fn may_stop(release: &Release, pod: u32, access: &Access, metrics: &Metrics) -> bool {
-    let ask = async || access.ask(release, pod).await.ok().flatten();
-    let mut cluster = ask().await;
-    if cluster
-        .as_ref()
-        .is_some_and(|cluster| cluster.members.len() < release.replicas as usize)
-    {
-        sleep(REJOIN_TIME).await;
-        cluster = ask().await;
-    }
+/// Asks the other pods, and returns what `decide` makes of their answers.
+async fn look(
+    release: &Release,
+    pod: u32,
+    access: &Access,
+    metrics: &Metrics,
+    decide: impl FnOnce(&View) -> bool,
+) -> bool {
+    let cluster = access.ask(release, pod).await.ok().flatten();
+    let third_pod = network::look_up(release, &release.host(THIRD_POD)).await;
     // The release may have grown since this pod has started.
     let count = release.replicas.max(metrics.known.len() as u32);
     let others = network::pods(release, count).await.filter(|other| *other != pod);
     let probes = join_all(others.map(|other| network::probe_peer(release.host(other)))).await;
-    let view = View {
+    decide(&View {
         release,
         pod,
         metrics,
         members: cluster.as_ref().map(|cluster| &cluster.members[..]),
         probes: &probes,
-    };
-    view.may_stop()
+        third_pod,
+    })
 }
 
 /// The headless Service has a name as long as it exists and has a pod.

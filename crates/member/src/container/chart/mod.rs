@@ -1,7 +1,4 @@
 //! What the pods and hooks of the Helm chart run. `rules` makes the decisions, and the other modules do the I/O.
-//!
-//! During an upgrade or a rollback, the other pods can run the shell scripts of chart 0.4. These read and write the same files
-//! on a volume, and take an open port 2382 or 2383 for a state. So those two ports are open only in their state.
 
 mod authentication;
 mod child;

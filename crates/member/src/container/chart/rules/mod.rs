@@ -51,6 +51,12 @@ support::seeded_bugs::declare! {
         IgnoresPartition,
         /// One of two voters stops although a third is about to join.
         JoiningVoterIsIgnored,
+        /// A learner that is about to become the third voter counts as a replica.
+        JoiningVoterIsReplica,
+        /// One of two voters believes a DNS cache that is older than the third pod.
+        CachedAbsenceEndsWait,
+        /// One of two voters takes a failed lookup for proof that there is no third pod.
+        FailedLookupEndsWait,
         /// A failed DNS lookup counts as proof that a pod does not exist.
         FailedLookupIsMissing,
         /// A DNS server that knows no name of the Kubernetes cluster is believed.

@@ -3,7 +3,11 @@
 use super::ChartBug;
 use super::release::Release;
 use std::net::IpAddr;
+use std::time::Duration;
 use support::seeded_bugs::seeded_bug;
+
+/// Time for which CoreDNS, as kubeadm configures it, can deny the name of a new pod.
+pub(super) const DNS_CACHE_TIME: Duration = Duration::from_secs(30);
 
 /// A state that a pod reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,12 +2,9 @@
 
 use super::ChartBug;
 use super::release::{Member, Release};
-use super::reply::{Lookup, VolumeProbe};
+use super::reply::{DNS_CACHE_TIME, Lookup, VolumeProbe};
 use std::time::Duration;
 use support::seeded_bugs::seeded_bug;
-
-/// Time for which CoreDNS, as kubeadm configures it, can deny the name of a new pod.
-const DNS_CACHE_TIME: Duration = Duration::from_secs(30);
 
 /// The next step of the hook.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -3,14 +3,19 @@
 //! Readiness cannot express that. Two new pods are ready as soon as both reach the leader, although a DNS cache may still hide
 //! them from each other. And a StatefulSet begins a rollout with its last pod, even if another one is down.
 //!
-//! A pod doesn't wait if the quorum is already lost, if all pods are being deleted, or if there are fewer than three
-//! voters, including those that are still joining.
+//! A pod doesn't wait if the quorum is already lost, if all pods are being deleted, or if the release has fewer than
+//! three voters. The member list doesn't tell that, because it has only two while a pod that has lost its volume rejoins. Neither
+//! does the pod's environment, which can be older than a scale-up. But the voters have the lowest numbers, so the third pod does.
 
 use super::ChartBug;
 use super::release::{Member, Release};
-use super::reply::{Answer, State};
+use super::reply::{Answer, DNS_CACHE_TIME, Lookup, State};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use support::seeded_bugs::seeded_bug;
+
+/// Number of the pod that makes three voters.
+pub(crate) const THIRD_POD: u32 = 2;
 
 /// What a member's metrics say about it. Every release has these metrics.
 #[derive(Clone, Debug)]
@@ -69,16 +74,40 @@ pub(crate) struct View<'a> {
     /// `None` if the pod cannot log in, as after a change of the password.
     pub(crate) members: Option<&'a [Member]>,
     pub(crate) probes: &'a [PeerProbe],
+    /// What the DNS says about [`THIRD_POD`].
+    pub(crate) third_pod: Lookup,
+}
+
+/// A stop in progress.
+#[derive(Default)]
+pub(crate) struct Stop {
+    /// Time since which there have been two voters, and no third pod in the DNS.
+    pair_since: Option<Duration>,
+}
+
+impl Stop {
+    /// Returns whether the others have a quorum without this member, or whether waiting cannot lead to that. `now` is a time
+    /// before the view was taken.
+    #[seeded_bug(ChartBug::JoiningVoterIsIgnored, view.has_third_replica() => true)]
+    #[seeded_bug(ChartBug::CachedAbsenceEndsWait, now > since + DNS_CACHE_TIME => { let _ = since; true })]
+    #[seeded_bug(ChartBug::FailedLookupEndsWait, view.third_pod == Lookup::Missing => view.third_pod != Lookup::Found)]
+    pub(crate) fn may_stop(&mut self, now: Duration, view: &View) -> bool {
+        let count = view.voter_count();
+        let seems_pair = count == 2 && view.third_pod == Lookup::Missing;
+        self.pair_since = seems_pair.then(|| self.pair_since.unwrap_or(now));
+        let is_pair = self.pair_since.is_some_and(|since| now > since + DNS_CACHE_TIME)
+            || (count == 2 && view.has_third_replica());
+        // One or two voters can never spare a member.
+        count < 2 || is_pair || view.is_dispensable(count)
+    }
 }
 
 impl View<'_> {
-    /// Returns whether a majority of the voters stays, serves and is connected, or whether waiting cannot lead to that.
+    /// Returns whether a majority of `count` voters stays, serves and is connected, or whether all of them are leaving.
     #[seeded_bug(ChartBug::IgnoresPartition, voter.connected.contains(..) => { let _ = voter; true })]
-    pub(crate) fn may_stop(&self) -> bool {
-        let count = self.voter_count();
+    fn is_dispensable(&self, count: usize) -> bool {
         let voters = BTreeMap::from_iter(self.probes.iter().filter_map(|probe| self.voter(probe)));
-        // One or two voters can never spare a member.
-        if count + self.joining_count() < 3 || self.are_all_terminating(&voters) {
+        if self.are_all_terminating(&voters) {
             return true;
         }
         let remaining = Vec::from_iter(voters.iter().filter(|(_, voter)| voter.outlasts_us));
@@ -100,14 +129,16 @@ impl View<'_> {
         self.metrics.known.len().min(limit)
     }
 
-    /// Returns the number of learners that will become voters, such as the replacement of a pod that has lost its volume.
-    #[seeded_bug(ChartBug::JoiningVoterIsIgnored, member.is_learner => false)]
-    fn joining_count(&self) -> usize {
-        let will_vote = |pod| !self.release.is_replica(pod);
-        let members = self.members.unwrap_or_default().iter();
-        members
-            .filter(|member| member.is_learner && member.pod.is_some_and(will_vote))
-            .count()
+    /// Returns whether the third pod is a replica. Unlike that, a learner that will become a voter is not ready.
+    #[seeded_bug(ChartBug::JoiningVoterIsReplica, probe.ready.body().is_some() => true)]
+    fn has_third_replica(&self) -> bool {
+        let is_replica = |probe: &PeerProbe| {
+            probe.staying.reporter(self.release, State::Staying) == Some(THIRD_POD)
+                && probe.ready.body().is_some()
+                && Metrics::parse(&probe.metrics)
+                    .is_some_and(|metrics| metrics.is_learner && self.metrics.known.contains(&metrics.id))
+        };
+        self.release.is_replica(THIRD_POD) || self.probes.iter().any(is_replica)
     }
 
     fn member(&self, id: u64) -> Option<&Member> {
@@ -116,7 +147,7 @@ impl View<'_> {
 
     #[seeded_bug(ChartBug::AnyMemberCounts, !is_peer => false)]
     #[seeded_bug(ChartBug::OpenPortIsTerminating, terminating.is_some() => _ || probe.terminating == Answer::Silent)]
-    #[seeded_bug(ChartBug::SilentPodStays, probe.terminating == Answer::Refused => terminating.is_none())]
+    #[seeded_bug(ChartBug::SilentPodStays, staying.is_some() => { let _ = staying; true })]
     fn voter(&self, probe: &PeerProbe) -> Option<(u64, Voter)> {
         let metrics = Metrics::parse(&probe.metrics)?;
         let is_peer = metrics.id != self.metrics.id && self.metrics.known.contains(&metrics.id);
@@ -124,16 +155,14 @@ impl View<'_> {
             return None;
         }
         let terminating = probe.terminating.reporter(self.release, State::Terminating);
-        // The pods of chart 0.4 send no replies, but no sidecar fakes a closed port.
-        let stays = probe.staying.reporter(self.release, State::Staying).is_some()
-            || probe.terminating == Answer::Refused;
+        let staying = probe.staying.reporter(self.release, State::Staying);
         let is_terminating = terminating.is_some();
         // Of two deleted pods, the one with the higher number goes first.
         let pod = terminating.or_else(|| self.member(metrics.id)?.pod);
         let voter = Voter {
             connected: metrics.connected,
             is_terminating,
-            outlasts_us: (stays && !is_terminating) || pod.is_some_and(|pod| pod < self.pod),
+            outlasts_us: (staying.is_some() && !is_terminating) || pod.is_some_and(|pod| pod < self.pod),
         };
         Some((metrics.id, voter))
     }
