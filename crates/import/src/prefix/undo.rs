@@ -37,7 +37,7 @@ pub enum ChangeError {
     Future(i64),
     #[error("the values from before revision {0} have been compacted")]
     Compacted(i64),
-    #[error("the cluster has been restored since revision {0}")]
+    #[error("the cluster has been restored since revision {0}, so only a rollback of the prefix can undo it")]
     BeforeRestore(i64),
     #[error(
         "this change began at revision {0}, which has been compacted or which this member has no record of. Undoing the \

@@ -70,7 +70,7 @@ pub(super) fn renew(
 ) -> Result<Files> {
     let lacks = |file: &str| !folder.has(CLIENTS, client, file);
     let (stem, mut files) = (stem(client), Files::new());
-    if has_leaked || lacks(&format!("{stem}.pem")) || lacks(&format!("{stem}.key")) {
+    if has_leaked || folder.certificate(CLIENTS, client, &stem).is_err() || lacks(&format!("{stem}.key")) {
         files.extend(authority::proxy(&stem, now_secs)?);
     }
     if lacks(SCRIPT) {

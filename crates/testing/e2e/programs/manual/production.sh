@@ -187,6 +187,13 @@ for n in 1 4; do ssh root@10.0.0.$n systemctl start quorate; done
 ETCDCTL_ENDPOINTS=https://10.0.0.1:2379 await quoratectl endpoint health
 apply --yes
 
+# A damaged file is reported, and the advice repairs it.
+echo garbage >"$SETUP/clients/shop/shop-proxy.pem"
+apply >printed
+printed 'shop-proxy.pem is damaged.*setup renew shop'
+quorateutl setup renew shop --dir "$SETUP"
+openssl x509 -noout -in "$SETUP/clients/shop/shop-proxy.pem"
+
 check_clients() {
     await quoratectl endpoint health
     as shop

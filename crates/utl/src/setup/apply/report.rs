@@ -133,10 +133,9 @@ impl Session<'_> {
                 format!("{CLIENTS}/{name}/{name}.pem"),
                 &self.folder.certificate(CLIENTS, &name, &name)?,
             );
-            // Not every client has a proxy.
+            // Not every client has a proxy, and a damaged certificate gets a note.
             let stem = proxy::stem(&name);
-            if self.folder.has(CLIENTS, &name, &format!("{stem}.pem")) {
-                let certificate = self.folder.certificate(CLIENTS, &name, &stem)?;
+            if let Ok(certificate) = self.folder.certificate(CLIENTS, &name, &stem) {
                 note_date(format!("{CLIENTS}/{name}/{stem}.pem"), &certificate);
             }
         }
@@ -197,6 +196,16 @@ impl Session<'_> {
                 self.folder.has("", SECRETS, CREDENTIALS) || self.folder.has(MEMBERS, name, CREDENTIALS);
             if !is_described && found.as_ref().is_ok_and(|found| found.has_installed(CREDENTIALS)) {
                 notes.push(format!("Warning: {name} still has {CREDENTIALS}, which the setup lacks. To withdraw it, put an empty one into {SECRETS}."));
+            }
+        }
+        for name in self.folder.names(CLIENTS).unwrap_or_default() {
+            let stem = proxy::stem(&name);
+            if self.folder.has(CLIENTS, &name, &format!("{stem}.pem"))
+                && self.folder.certificate(CLIENTS, &name, &stem).is_err()
+            {
+                notes.push(format!(
+                    "Warning: {CLIENTS}/{name}/{stem}.pem is damaged. Replace it with `setup renew {name}`."
+                ));
             }
         }
         notes
