@@ -313,9 +313,12 @@ impl Folder {
                 _ => removed.push(path),
             }
         }
+        // The manual writes files into it, and a setup from version 0.6 or from git may lack it.
+        if !folders.is_empty() && fs::symlink_metadata(self.dir.join(SECRETS)).is_err() {
+            folders.entry(SECRETS.into()).or_default();
+        }
         let mut folders = Vec::from_iter(folders);
         if self.lock.is_none() {
-            folders.push((SECRETS.into(), Files::new()));
             return create(&self.dir, &folders);
         }
         // The rest follows from the CAs and the description. With the records first, no certificate is beyond revocation.
