@@ -164,7 +164,9 @@ async fn one_login_is_enough() {
 }
 
 /// Fault: opening the console before the login puts warnings about rejected calls into the events.
-#[needs(chromium)]
+///
+/// The page waits only a second to learn that a login is needed, which a browser on a busy machine can miss.
+#[needs(chromium, exclusive_machine)]
 #[tokio::test(flavor = "multi_thread")]
 async fn the_login_form_needs_no_rejected_call() {
     let browser = Browser::start().expect("Chromium is installed");
