@@ -93,6 +93,8 @@ apply | grep "still has credentials.env"
 
 # docs/operate/replicas.md
 add_block members
+# A cluster from version 0.6 keeps its limit of one learner, which the replica would use up.
+grep -q max-learners "$SETUP/cluster.yaml" || add_to settings '  max-learners: 4'
 run 'quorateutl setup apply'
 poll 'quoratectl member list'
 [ ! -s 10.0.0.2/etc/quorate/credentials.env ]
