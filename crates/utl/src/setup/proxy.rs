@@ -5,6 +5,7 @@
 use super::authority::{self, Files};
 use super::environment::ENVIRONMENT;
 use super::folder::{CLIENTS, Folder};
+use super::installer;
 use super::revocations::LIST;
 use crate::Result;
 use ctl::Failure;
@@ -59,21 +60,43 @@ pub(super) fn create(client: &str, ports: &mut Ports, now_secs: i64) -> Result<F
     Ok(files)
 }
 
+/// The condition of a proxy's certificate and key.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Condition {
+    Absent,
+    Usable,
+    /// The installer refuses them.
+    Unusable,
+}
+
+impl Condition {
+    /// Fails for a file that can't be read, because it may be intact.
+    pub(super) fn check(folder: &Folder, client: &str, now_secs: i64) -> Result<Condition> {
+        let stem = stem(client);
+        let read =
+            |end: &str| folder.read_optional(&folder.path(CLIENTS, client).join(format!("{stem}.{end}")));
+        if let (None, None) = (read("pem")?, read("key")?) {
+            return Ok(Condition::Absent);
+        }
+        let checked = installer::check_pairs(folder, CLIENTS, client, &[&stem], now_secs);
+        Ok(checked.map_or(Condition::Unusable, |()| Condition::Usable))
+    }
+}
+
 /// Returns the files that a renewal adds to a client's folder. A running application keeps trusting the certificate that it
-/// has read, so only a leak replaces it.
+/// has read, so the caller keeps a usable one unless it has leaked.
 pub(super) fn renew(
     folder: &Folder,
     client: &str,
     ports: &mut Ports,
-    has_leaked: bool,
+    keeps_certificate: bool,
     now_secs: i64,
 ) -> Result<Files> {
-    let lacks = |file: &str| !folder.has(CLIENTS, client, file);
-    let (stem, mut files) = (stem(client), Files::new());
-    if has_leaked || folder.certificate(CLIENTS, client, &stem).is_err() || lacks(&format!("{stem}.key")) {
-        files.extend(authority::proxy(&stem, now_secs)?);
+    let mut files = Files::new();
+    if !keeps_certificate {
+        files.extend(authority::proxy(&stem(client), now_secs)?);
     }
-    if lacks(SCRIPT) {
+    if !folder.has(CLIENTS, client, SCRIPT) {
         files.push(script(client, ports)?);
     }
     Ok(files)

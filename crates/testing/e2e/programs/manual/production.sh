@@ -190,7 +190,7 @@ apply --yes
 # A damaged file is reported, and the advice repairs it.
 echo garbage >"$SETUP/clients/shop/shop-proxy.pem"
 apply >printed
-printed 'shop-proxy.pem is damaged.*setup renew shop'
+printed 'shop-proxy.pem or its key is unusable.*setup renew shop'
 quorateutl setup renew shop --dir "$SETUP"
 openssl x509 -noout -in "$SETUP/clients/shop/shop-proxy.pem"
 

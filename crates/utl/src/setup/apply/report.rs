@@ -10,6 +10,7 @@ use crate::Result;
 use crate::setup::authority::{self, CA, PEER, PEER_CA, SERVER};
 use crate::setup::description::FILE;
 use crate::setup::folder::{AUTHORITIES, CLIENTS, MEMBERS, SECRETS};
+use crate::setup::proxy::Condition;
 use crate::setup::replacement::Stage;
 use crate::setup::settings::{CONFIG, Difference};
 use crate::setup::{installer, proxy};
@@ -199,13 +200,13 @@ impl Session<'_> {
             }
         }
         for name in self.folder.names(CLIENTS).unwrap_or_default() {
-            let stem = proxy::stem(&name);
-            if self.folder.has(CLIENTS, &name, &format!("{stem}.pem"))
-                && self.folder.certificate(CLIENTS, &name, &stem).is_err()
-            {
-                notes.push(format!(
-                    "Warning: {CLIENTS}/{name}/{stem}.pem is damaged. Replace it with `setup renew {name}`."
-                ));
+            match Condition::check(self.folder, &name, self.validity.now_secs) {
+                Ok(Condition::Absent | Condition::Usable) => {}
+                Ok(Condition::Unusable) => notes.push(format!(
+                    "Warning: {CLIENTS}/{name}/{}.pem or its key is unusable. Replace them with `setup renew {name}`.",
+                    proxy::stem(&name)
+                )),
+                Err(failure) => notes.extend(failure.message.map(|cause| format!("Warning: {cause}"))),
             }
         }
         notes

@@ -50,6 +50,34 @@ fn only_a_revocation_replaces_the_certificate_of_a_proxy() {
     assert!(read(LIST).contains(&hex::encode(leaked.serial())));
 }
 
+/// Faults: the installer advises a renewal that repairs nothing, or the repair passes for a harmless renewal.
+#[test]
+fn a_renewal_repairs_what_the_installer_refuses() {
+    let workstation = Workstation::with(THREE);
+    let (certificate, key) = ("clients/shop/shop-proxy.pem", "clients/shop/shop-proxy.key");
+    let other_key = workstation.read("clients/shop/shop.key");
+    for (file, text) in [(certificate, "garbage"), (key, "garbage"), (key, &other_key)] {
+        workstation.write(file, text);
+        workstation.run("installer shop").unwrap_err();
+        let printed = workstation.run("renew shop").unwrap();
+        assert!(printed.contains("shop can't reconnect"), "{printed}");
+        workstation.run("installer shop").unwrap();
+    }
+    assert!(!workstation.run("renew shop").unwrap().contains("Warning"));
+
+    // Not even root can read a link to itself.
+    let before = workstation.read(certificate);
+    fs::remove_file(workstation.path(key)).unwrap();
+    std::os::unix::fs::symlink("shop-proxy.key", workstation.path(key)).unwrap();
+    assert!(
+        workstation
+            .run("renew shop")
+            .unwrap_err()
+            .contains("shop-proxy.key")
+    );
+    assert_eq!(workstation.read(certificate), before);
+}
+
 #[test]
 fn the_installer_of_an_application_has_only_its_own_keys() {
     let workstation = Workstation::with(THREE);
