@@ -313,7 +313,7 @@ impl Folder {
                 _ => removed.push(path),
             }
         }
-        // The manual writes files into it, and a setup from version 0.6 or from git may lack it.
+        // The manual writes files into it, and a setup from version 0.6 lacks it.
         if !folders.is_empty() && fs::symlink_metadata(self.dir.join(SECRETS)).is_err() {
             folders.entry(SECRETS.into()).or_default();
         }

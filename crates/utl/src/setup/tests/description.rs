@@ -176,6 +176,7 @@ fn an_older_setup_keeps_the_settings_of_each_member() {
     });
     workstation.write("members/a/notes", "mine");
     workstation.prepare().unwrap();
+    assert!(workstation.path("secrets").is_dir());
     for (name, before) in names.iter().zip(before) {
         let [old, new] = [
             &before,

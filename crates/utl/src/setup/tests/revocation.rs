@@ -21,6 +21,7 @@ impl Workstation {
     pub(super) fn downgrade(&self) {
         fs::remove_dir_all(self.path(RECORDS)).unwrap();
         fs::remove_file(self.path("cluster.yaml")).unwrap();
+        fs::remove_dir_all(self.path("secrets")).unwrap();
         for (path, text) in self.files() {
             if path.ends_with(LIST) {
                 fs::remove_file(path).unwrap();
