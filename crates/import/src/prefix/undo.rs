@@ -45,8 +45,8 @@ pub enum ChangeError {
     )]
     LostBeginning(i64),
     #[error(
-        "this server has no complete record of the revisions in {0}. Use an endpoint that runs the current version of \
-         Quorate, or return a prefix to an earlier state with --to-revision"
+        "this server has no complete record of the revisions in {0}. They may be from before a restore, or it may have run \
+         etcd or an earlier Quorate. Try another endpoint, or return a prefix to an earlier state with --to-revision"
     )]
     Unrecorded(Revisions),
     #[error(

@@ -505,6 +505,7 @@ async fn the_way_to_the_history_before_a_restore_is_shown() {
         let text = it.check(line, code, "rollback PREFIX --to-revision");
         assert!(!text.contains("compacted"), "{text}");
     }
+    it.check("rollback --change=2..3", 1, "before a restore");
     for line in ["user add root:pw", "user add ada:pw --prefix=app/", "auth enable"] {
         it.check(line, 0, "");
     }
