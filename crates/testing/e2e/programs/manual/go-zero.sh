@@ -107,7 +107,8 @@ done
 # The services keep running through a renewal, with the certificate that they have read.
 cp -r "$SETUP/clients/shop" 10.0.0.4/root/leaked
 quorateutl setup renew shop --dir "$SETUP"
-install shop 4
+install shop 4 >printed
+fails grep Restarting printed
 survive 0 "the certificate is renewed" proxied
 through_proxy --cert leaked/shop.pem --key leaked/shop.key
 cp -r "$SETUP" outdated
@@ -115,6 +116,9 @@ quorateutl setup renew shop --revoke --dir "$SETUP"
 install shop 4
 await through_proxy --cert $FOLDERS/shop/shop.pem --key $FOLDERS/shop/shop.key
 refused Revoked through_proxy --cert leaked/shop.pem --key leaked/shop.key
+ssh root@10.0.0.4 "echo >>$FOLDERS/shop/env"
+install shop 4 >printed
+printed 'Restarting the proxy'
 SETUP=outdated refused 'out of date' install shop 4
 quorateutl setup cluster node1=10.0.0.9 --client shop --dir other
 SETUP=other refused 'another cluster' install shop 4
