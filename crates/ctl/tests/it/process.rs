@@ -142,7 +142,7 @@ fn an_unreachable_server_is_reported_with_its_address() {
     });
     let notice = format!("Still waiting for the server: cannot connect to {address}: connection refused\n");
     assert_eq!(notices, patient.map(|command| (command, notice.clone())));
-    for (command, code) in [
+    let failing = [
         ("get a", 1),
         ("lock --timeout=0 a", 1),
         ("--command-timeout=1ms watch a", 2),
@@ -152,14 +152,18 @@ fn an_unreachable_server_is_reported_with_its_address() {
         ("--command-timeout=1ms lease keep-alive 1f", 2),
         ("--user=a:b snapshot save /no/such", 5),
         ("--user=a:b get a", 2),
-    ] {
-        let args: Vec<&str> = [&*endpoint].into_iter().chain(command.split(' ')).collect();
-        check(&args, code, &message);
-    }
+    ];
     let status = format!("Failed to get the status of endpoint {address} (connection refused)");
-    check(&[&endpoint, "endpoint", "status"], 1, &status);
     let health = format!("{address} is unhealthy: failed to commit proposal: connection refused");
-    check(&[&endpoint, "endpoint", "health"], 1, &health);
+    let failing = failing.map(|(command, code)| (command, code, &message));
+    let reporting = [("endpoint status", 1, &status), ("endpoint health", 1, &health)];
+    // Most of them wait for their timeout.
+    std::thread::scope(|scope| {
+        for (command, code, message) in failing.into_iter().chain(reporting) {
+            let args: Vec<&str> = [&*endpoint].into_iter().chain(command.split(' ')).collect();
+            scope.spawn(move || check(&args, code, message));
+        }
+    });
 }
 
 #[test]
