@@ -26,6 +26,7 @@ const CA_DAYS: i64 = 20 * 365;
 const CA_WARNING_DAYS: u16 = 365;
 /// Begins the common name of each CA that this tool has made.
 pub(super) const CA_PREFIX: &str = "Quorate ";
+const PROXY_PREFIX: &str = "proxy ";
 /// Certificates become valid this long before they are issued, because new machines often have the wrong time zone.
 const LEEWAY_SECS: i64 = DAY_SECS;
 /// The last second of the year 9999. Members enforce an expired revocation list, but other programs reject everyone.
@@ -288,7 +289,7 @@ impl Authority {
 pub(super) fn proxy(file: &str, now_secs: i64) -> Result<Files> {
     let key = KeyPair::generate().map_err(Failure::error)?;
     let mut params = CertificateParams::new(LOOPBACK.map(str::to_owned)).map_err(Failure::error)?;
-    params.distinguished_name = subject(&format!("proxy {}", label(&key)), false);
+    params.distinguished_name = subject(&format!("{PROXY_PREFIX}{}", label(&key)), false);
     params.not_before = time(now_secs - LEEWAY_SECS);
     params.not_after = time(now_secs + CA_DAYS * DAY_SECS);
     params.is_ca = IsCa::ExplicitNoCa;
@@ -338,6 +339,12 @@ fn is_signed_by(certificate: &Certificate, ca: &Certificate) -> bool {
 /// Returns whether this tool has made a CA.
 pub(super) fn is_generated(ca: &Certificate) -> bool {
     ca.common_name().is_some_and(|name| name.starts_with(CA_PREFIX))
+}
+
+/// Returns whether [`proxy`] has made a certificate.
+pub(super) fn is_generated_proxy(certificate: &Certificate) -> bool {
+    certificate.common_name().is_none()
+        && holder(certificate).is_some_and(|name| name.starts_with(PROXY_PREFIX))
 }
 
 /// Returns the public part of the first private key in a file.

@@ -60,46 +60,52 @@ pub(super) fn create(client: &str, ports: &mut Ports, now_secs: i64) -> Result<F
     Ok(files)
 }
 
-/// The condition of a proxy's certificate and key.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum Condition {
-    Absent,
-    Usable,
-    /// The installer refuses them.
-    Unusable,
+/// Returns whether a client has a proxy whose certificate or key the installer refuses.
+pub(super) fn is_unusable(folder: &Folder, client: &str, now_secs: i64) -> bool {
+    folder.has(CLIENTS, client, SCRIPT)
+        && installer::check_pairs(folder, CLIENTS, client, &[&stem(client)], now_secs).is_err()
 }
 
-impl Condition {
-    /// Fails for a file that can't be read, because it may be intact.
-    pub(super) fn check(folder: &Folder, client: &str, now_secs: i64) -> Result<Condition> {
-        let stem = stem(client);
-        let read =
-            |end: &str| folder.read_optional(&folder.path(CLIENTS, client).join(format!("{stem}.{end}")));
-        if let (None, None) = (read("pem")?, read("key")?) {
-            return Ok(Condition::Absent);
-        }
-        let checked = installer::check_pairs(folder, CLIENTS, client, &[&stem], now_secs);
-        Ok(checked.map_or(Condition::Unusable, |()| Condition::Usable))
-    }
+/// Returns whether a new certificate and key would overwrite nothing of the operator's. An unreadable file may be intact.
+fn is_replaceable(folder: &Folder, client: &str) -> bool {
+    let (dir, stem) = (folder.path(CLIENTS, client), stem(client));
+    let is_readable = |end: &str| folder.read_optional(&dir.join(format!("{stem}.{end}"))).is_ok();
+    let certificate = folder.certificate(CLIENTS, client, &stem).ok();
+    is_readable("pem") && is_readable("key") && certificate.as_ref().is_none_or(authority::is_generated_proxy)
 }
 
-/// Returns the files that a renewal adds to a client's folder. A running application keeps trusting the certificate that it
-/// has read, so the caller keeps a usable one unless it has leaked.
+/// Returns the files that a renewal adds to a client's folder, and a warning that may be empty. A running application keeps
+/// trusting the certificate that it has read, so a usable one is replaced only after a leak.
 pub(super) fn renew(
     folder: &Folder,
     client: &str,
     ports: &mut Ports,
-    keeps_certificate: bool,
+    has_leaked: bool,
     now_secs: i64,
-) -> Result<Files> {
-    let mut files = Files::new();
-    if !keeps_certificate {
-        files.extend(authority::proxy(&stem(client), now_secs)?);
-    }
-    if !folder.has(CLIENTS, client, SCRIPT) {
+) -> Result<(Files, String)> {
+    let (stem, has_proxy) = (stem(client), folder.has(CLIENTS, client, SCRIPT));
+    let is_usable = installer::check_pairs(folder, CLIENTS, client, &[&stem], now_secs).is_ok();
+    let (mut files, warning) = if is_usable && !has_leaked {
+        (Files::new(), String::new())
+    } else if !is_replaceable(folder, client) {
+        let warning = format!(
+            "\nWarning: {stem}.pem and {stem}.key are NOT replaced, because they are your own or can't be read. Replace \
+             them yourself, or move both away and run `setup renew {client}`.\n"
+        );
+        (Files::new(), warning)
+    } else if has_proxy && !has_leaked {
+        let warning = format!(
+            "\nWarning: the proxy of {client} has a new certificate, because its old one was unusable. Once the new one is \
+             installed, {client} can't reconnect until you restart it.\n"
+        );
+        (authority::proxy(&stem, now_secs)?, warning)
+    } else {
+        (authority::proxy(&stem, now_secs)?, String::new())
+    };
+    if !has_proxy {
         files.push(script(client, ports)?);
     }
-    Ok(files)
+    Ok((files, warning))
 }
 
 fn script(client: &str, ports: &mut Ports) -> Result<(String, String)> {

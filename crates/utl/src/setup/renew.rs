@@ -4,7 +4,6 @@ use super::authority::{self, Validity};
 use super::description::Description;
 use super::folder::{CLIENTS, Folder, MEMBERS, RECORDS};
 use super::names::ROOT;
-use super::proxy::Condition;
 use super::records::ISSUED;
 use super::revocations::LIST;
 use super::settings::SECURITY;
@@ -54,25 +53,16 @@ pub(super) fn run(folder: &Folder, flags: &cli::Renew, validity: Validity) -> Re
             .member(&machine.name, &machine.hosts, validity)?;
         update.add(MEMBERS, &machine.name, files);
     }
-    let (mut copies, mut repairs) = (String::new(), String::new());
+    let (mut copies, mut warnings) = (String::new(), String::new());
     let mut ports = proxy::Ports::load(folder)?;
     for name in clients.iter().filter(|name| is_wanted(name)) {
         let is_user = folder.certificate(CLIENTS, name, name)?.common_name().is_some();
         let files = update.authorities.client(name, is_user, validity)?;
         update.add(CLIENTS, name, files);
         if name != ROOT {
-            let condition = Condition::check(folder, name, validity.now_secs)?;
-            let keeps = condition == Condition::Usable && !flags.revoke;
-            update.add_proxy(
-                name,
-                proxy::renew(folder, name, &mut ports, keeps, validity.now_secs)?,
-            );
-            if condition == Condition::Unusable {
-                repairs += &format!(
-                    "\nWarning: the proxy of {name} has a new certificate, because its old one was unusable. Once the new one \
-                     is installed, {name} can't reconnect until you restart it.\n"
-                );
-            }
+            let (files, warning) = proxy::renew(folder, name, &mut ports, flags.revoke, validity.now_secs)?;
+            update.add_proxy(name, files);
+            warnings += &warning;
         }
         copies += &format!("  {}\n", folder.path(CLIENTS, name).display());
     }
@@ -104,7 +94,7 @@ pub(super) fn run(folder: &Folder, flags: &cli::Renew, validity: Validity) -> Re
     if flags.revoke {
         text += &limits(folder, &update, wanted);
     }
-    Ok(text + &repairs + &update.commit(validity)?)
+    Ok(text + &warnings + &update.commit(validity)?)
 }
 
 fn replace_authorities(folder: &Folder, validity: Validity) -> Result<String> {

@@ -10,7 +10,6 @@ use crate::Result;
 use crate::setup::authority::{self, CA, PEER, PEER_CA, SERVER};
 use crate::setup::description::FILE;
 use crate::setup::folder::{AUTHORITIES, CLIENTS, MEMBERS, SECRETS};
-use crate::setup::proxy::Condition;
 use crate::setup::replacement::Stage;
 use crate::setup::settings::{CONFIG, Difference};
 use crate::setup::{installer, proxy};
@@ -200,13 +199,12 @@ impl Session<'_> {
             }
         }
         for name in self.folder.names(CLIENTS).unwrap_or_default() {
-            match Condition::check(self.folder, &name, self.validity.now_secs) {
-                Ok(Condition::Absent | Condition::Usable) => {}
-                Ok(Condition::Unusable) => notes.push(format!(
-                    "Warning: {CLIENTS}/{name}/{}.pem or its key is unusable. Replace them with `setup renew {name}`.",
+            if proxy::is_unusable(self.folder, &name, self.validity.now_secs) {
+                notes.push(format!(
+                    "Warning: {CLIENTS}/{name}/{}.pem or its key is unusable. Run `setup renew {name}`, or replace them if \
+                     they are your own.",
                     proxy::stem(&name)
-                )),
-                Err(failure) => notes.extend(failure.message.map(|cause| format!("Warning: {cause}"))),
+                ));
             }
         }
         notes

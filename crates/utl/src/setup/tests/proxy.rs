@@ -65,17 +65,44 @@ fn a_renewal_repairs_what_the_installer_refuses() {
     }
     assert!(!workstation.run("renew shop").unwrap().contains("Warning"));
 
-    // Not even root can read a link to itself.
-    let before = workstation.read(certificate);
-    fs::remove_file(workstation.path(key)).unwrap();
-    std::os::unix::fs::symlink("shop-proxy.key", workstation.path(key)).unwrap();
+    for file in [certificate, key] {
+        fs::remove_file(workstation.path(file)).unwrap();
+    }
     assert!(
         workstation
             .run("renew shop")
-            .unwrap_err()
-            .contains("shop-proxy.key")
+            .unwrap()
+            .contains("shop can't reconnect")
     );
-    assert_eq!(workstation.read(certificate), before);
+}
+
+/// Faults: a renewal overwrites the operator's own files or ones that it can't read, or these block a revocation.
+#[test]
+fn only_the_setups_own_proxy_certificate_is_replaced() {
+    let (company, workstation) = (Workstation::with(THREE), Workstation::with(THREE));
+    let (certificate, key) = ("clients/shop/shop-proxy.pem", "clients/shop/shop-proxy.key");
+    let is_kept = |line: &str| {
+        let before = workstation.read(certificate);
+        let printed = workstation.run(line).unwrap();
+        printed.contains("NOT replaced") && workstation.read(certificate) == before
+    };
+    // Not even root can read a link to itself.
+    fs::remove_file(workstation.path(key)).unwrap();
+    std::os::unix::fs::symlink("shop-proxy.key", workstation.path(key)).unwrap();
+    assert!(is_kept("renew shop") && is_kept("renew shop --revoke"));
+    fs::remove_file(workstation.path(key)).unwrap();
+
+    workstation.write(certificate, &company.read("members/a/server.pem"));
+    let (next, matching) = (
+        company.read("members/a/peer.key"),
+        company.read("members/a/server.key"),
+    );
+    for (text, line) in [(next, "renew shop"), (matching, "renew shop --revoke")] {
+        workstation.write(key, &text);
+        assert!(is_kept(line), "{line}");
+        assert_eq!(workstation.read(key), text);
+    }
+    assert!(!workstation.run("renew shop").unwrap().contains("Warning"));
 }
 
 #[test]
