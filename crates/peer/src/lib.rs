@@ -86,6 +86,7 @@ pub(crate) use http::join::nonce_of;
 pub use http::join::{request_join, serve_during_startup};
 pub use http::keys::serve_key;
 pub use http::messages::{JoinRequest, JoinResponse, StoreEngine, StoreRequest, Versions};
+pub use http::pool::Pool;
 pub use http::probe::Prober;
 pub use http::{ClusterMembers, members_of, version_of};
 pub(crate) use http::{members_from_json, members_to_json};

@@ -1,5 +1,6 @@
 //! Connections between members; the extension point for TLS.
 
+use crate::Pool;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
 use std::io;
@@ -29,6 +30,11 @@ pub trait Connector: Send + Sync + 'static {
     /// Connects and completes any handshake that precedes HTTP. TLS must not negotiate a protocol (ALPN): the same URLs
     /// serve HTTP/1 and HTTP/2, and the listener distinguishes them by their first bytes.
     fn connect(&self, url: Url) -> BoxFuture<'static, io::Result<BoxIo>>;
+
+    /// Returns the place for connections between two HTTP/1 requests. Without one, each request opens its own.
+    fn pool(&self) -> Option<&Pool> {
+        None
+    }
 }
 
 /// Unencrypted connections: `http://host:port` and `unix://path`.

@@ -133,6 +133,7 @@ pub(crate) fn connector(config: &Config) -> anyhow::Result<Arc<dyn peer::Connect
     Ok(Arc::new(PeerConnector {
         tls: net::tls::Client::new(peer_tls(config)?).context("peer TLS")?,
         local: local_address(config),
+        pool: peer::Pool::default(),
     }))
 }
 

@@ -184,9 +184,14 @@ pub(crate) struct PeerConnector {
     pub(crate) tls: net::tls::Client,
     /// Local address for connections; `None` lets the system choose.
     pub(crate) local: Option<IpAddr>,
+    pub(crate) pool: peer::Pool,
 }
 
 impl Connector for PeerConnector {
+    fn pool(&self) -> Option<&peer::Pool> {
+        Some(&self.pool)
+    }
+
     fn connect(&self, url: Url) -> BoxFuture<'static, io::Result<BoxIo>> {
         let local = self.local;
         let load =

@@ -23,9 +23,9 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use startup::{Caller, StartupState};
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::io;
 use telemetry::rejections::{Port, Rejections};
+use tokio::sync::Semaphore;
 
 pub(crate) const JOIN_PATH: &str = "/members/join";
 pub(crate) const EMPTY_PATH: &str = "/members/empty";
@@ -111,6 +111,8 @@ pub(crate) async fn serve_without_member(
     let (is_open, respond) = (&is_open, &respond);
     // There is no member yet, so these only reach the log.
     let rejections = &Rejections::default();
+    // Idle connections must leave room for other callers.
+    let kept_alive = &Semaphore::new(CONNECTIONS_MAX / 2);
     let serve = |accepted: io::Result<IncomingConnection>| async move {
         let connection = match accepted {
             Ok(connection) if is_open() => connection,
@@ -118,7 +120,10 @@ pub(crate) async fn serve_without_member(
             Err(error) => return net::recover("peer", &error).await,
         };
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-            std::future::ready(Ok::<_, Infallible>(match respond(&request) {
+            if !is_open() {
+                return std::future::ready(Err(io::Error::from(io::ErrorKind::ConnectionAborted)));
+            }
+            std::future::ready(Ok(match respond(&request) {
                 Some(response) => response,
                 // A client of gRPC would take the text for a message.
                 None if request.version() == http::Version::HTTP_2 => {
@@ -132,7 +137,8 @@ pub(crate) async fn serve_without_member(
             let io = TokioIo::new(connection.handshake.await.map_err(record).ok()?);
             // Members call with HTTP/2.
             let mut builder = Builder::new(TokioExecutor::new());
-            builder.http1().keep_alive(false);
+            let permit = kept_alive.try_acquire();
+            builder.http1().keep_alive(permit.is_ok());
             builder.serve_connection(io, service).await.ok()
         };
         // Errors are expected: the members still try to reach the previous owner of this address.

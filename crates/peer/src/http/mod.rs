@@ -5,6 +5,7 @@ pub(crate) mod foundings;
 pub(crate) mod join;
 pub(crate) mod keys;
 pub(crate) mod messages;
+pub(crate) mod pool;
 pub(crate) mod probe;
 
 use crate::{Connector, Error, Identity, LocalMember, StoreEngine, Versions};
@@ -250,10 +251,6 @@ pub(crate) async fn exchange(
         (Some(host), Some(port)) => format!("{host}:{port}"),
         (host, _) => host.unwrap_or("peer").to_owned(),
     };
-    let io = connector
-        .connect(target)
-        .await
-        .map_err(|error| unreachable(error.to_string()))?;
     let request = match body {
         Some(_) => Request::post(path).header(CONTENT_TYPE, "application/json"),
         None => Request::get(path),
@@ -263,10 +260,12 @@ pub(crate) async fn exchange(
         .fold(request, |request, (name, value)| request.header(*name, value));
     let request = request.header(HOST, host).body(body.unwrap_or_default());
     let request = request.map_err(|error| unexpected(url, error.to_string()))?;
-    let response = match http1::exchange(io, request, BODY_BYTES_MAX).await {
+    let response = match pool::exchange(connector, target, request, BODY_BYTES_MAX).await {
         Ok(response) if response.status() == StatusCode::OK => response,
         Ok(response) => return Err(unexpected(url, status_reason(response.status()))),
-        Err(http1::Error::Connection(error)) => return Err(unreachable(error.to_string())),
+        Err(error @ (pool::Error::Connect(_) | pool::Error::Http(http1::Error::Connection(_)))) => {
+            return Err(unreachable(error.to_string()));
+        }
         Err(error) => return Err(unexpected(url, error.to_string())),
     };
     let cluster = response.headers().get(CLUSTER_ID).and_then(|id| id.to_str().ok());

@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 pub struct Prober(Arc<dyn Connector>, Arc<OnceLock<Arc<Authenticator>>>);
 
 impl Prober {
-    /// Creates a prober that opens a connection for each request. `member` is set once the start knows who it is.
+    /// Creates a prober. `member` is set once the start knows who it is.
     pub fn new(connector: Arc<dyn Connector>, member: Arc<OnceLock<Arc<Authenticator>>>) -> Prober {
         Prober(connector, member)
     }
