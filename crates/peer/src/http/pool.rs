@@ -7,8 +7,9 @@ use http::{Request, Response};
 use http_body_util::Full;
 use net::http1::{self, Connection};
 use parking_lot::Mutex;
+use std::collections::HashMap;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 use url::Url;
@@ -17,11 +18,14 @@ use url::Url;
 const LIFETIME: Duration = Duration::from_secs(3);
 
 /// The idle connections of a [`Connector`].
-#[derive(Clone, Default)]
-pub struct Pool(Arc<Mutex<Vec<Pooled>>>);
+#[derive(Default)]
+pub struct Pool(Mutex<HashMap<Url, Weak<Idle>>>);
+
+/// The idle connections to one URL. Owned by the requests that use them, and by the tasks that close them.
+#[derive(Default)]
+struct Idle(Mutex<Vec<Pooled>>);
 
 struct Pooled {
-    url: Url,
     expiry: Instant,
     connection: Connection<Full<Bytes>>,
 }
@@ -35,34 +39,51 @@ pub(super) enum Error {
 }
 
 impl Pool {
-    fn take(&self, url: &Url) -> Option<Pooled> {
-        let (mut idle, now) = (self.0.lock(), Instant::now());
-        let position = idle.iter().rposition(|it| it.url == *url && it.expiry > now)?;
-        Some(idle.remove(position))
+    /// Makes the following requests reach whoever has the URL now. Connections that are in use are not reused either.
+    pub(super) fn forget(&self, url: &Url) {
+        if let Some(idle) = self.0.lock().remove(url).and_then(|idle| idle.upgrade()) {
+            idle.0.lock().clear();
+        }
     }
 
-    fn put(&self, pooled: Pooled) {
-        let (pool, expiry) = (self.clone(), pooled.expiry);
+    fn idle(&self, url: &Url) -> Arc<Idle> {
+        let mut urls = self.0.lock();
+        urls.retain(|_, idle| idle.strong_count() > 0);
+        let idle = urls.get(url).and_then(Weak::upgrade).unwrap_or_default();
+        urls.insert(url.clone(), Arc::downgrade(&idle));
+        idle
+    }
+}
+
+impl Idle {
+    fn take(&self) -> Option<Pooled> {
+        let (mut idle, now) = (self.0.lock(), Instant::now());
+        idle.retain(|it| it.expiry > now);
+        idle.pop()
+    }
+
+    fn put(self: Arc<Self>, pooled: Pooled) {
+        let expiry = pooled.expiry;
         self.0.lock().push(pooled);
         tokio::spawn(async move {
             tokio::time::sleep_until(expiry).await;
-            pool.0.lock().retain(|it| it.expiry > expiry);
+            self.0.lock().retain(|it| it.expiry > expiry);
         });
     }
 }
 
 impl Pooled {
-    /// Returns to the pool only after a complete response.
+    /// Becomes idle again only after a complete response.
     async fn exchange(
         mut self,
-        pool: Option<&Pool>,
+        idle: Option<Arc<Idle>>,
         request: Request<Bytes>,
         bytes_max: usize,
     ) -> Result<Response<Bytes>, http1::Error> {
         let response = self.connection.send(request.map(Full::new)).await?;
         let response = http1::read(response, bytes_max).await?;
-        if let Some(pool) = pool {
-            pool.put(self);
+        if let Some(idle) = idle {
+            idle.put(self);
         }
         Ok(response)
     }
@@ -76,30 +97,29 @@ pub(super) async fn exchange(
     request: Request<Bytes>,
     bytes_max: usize,
 ) -> Result<Response<Bytes>, Error> {
-    let pool = connector.pool();
-    if let Some(idle) = pool.and_then(|pool| pool.take(&url)) {
-        match idle.exchange(pool, request.clone(), bytes_max).await {
+    let idle = connector.pool().map(|pool| pool.idle(&url));
+    if let Some(reused) = idle.as_deref().and_then(Idle::take) {
+        match reused.exchange(idle.clone(), request.clone(), bytes_max).await {
             Err(http1::Error::Connection(_)) => {}
             result => return Ok(result?),
         }
     }
-    let connection = Connection::new(connector.connect(url.clone()).await?).await?;
     let opened = Pooled {
-        url,
+        connection: Connection::new(connector.connect(url).await?).await?,
         expiry: Instant::now() + LIFETIME,
-        connection,
     };
-    Ok(opened.exchange(pool, request, bytes_max).await?)
+    Ok(opened.exchange(idle, request, bytes_max).await?)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::{call, join::serve_without_member, json};
-    use crate::{BoxIo, IncomingConnection};
+    use crate::http::{call, foundings::caller_of, join::serve_without_member, json};
+    use crate::{BoxIo, IncomingConnection, Prober};
     use futures::channel::mpsc;
     use futures::future::BoxFuture;
     use futures::{FutureExt, StreamExt};
+    use startup::{Caller, Network as _, StartupState};
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
     use tokio::task::JoinHandle;
 
@@ -159,7 +179,14 @@ mod tests {
         }
         assert_eq!(network.connections.load(SeqCst), 2);
         tokio::time::sleep(2 * LIFETIME).await;
-        assert!(network.pool.0.lock().is_empty());
+        assert!(
+            network
+                .pool
+                .0
+                .lock()
+                .values()
+                .all(|idle| idle.strong_count() == 0)
+        );
     }
 
     /// Faults: a restart fails a request, or a process responds although it has lost its URL or has got data.
@@ -182,6 +209,41 @@ mod tests {
 
         network.are_closed.store(true, SeqCst);
         assert_eq!(network.ask(url).await, None);
+    }
+
+    /// Fault: the calls of a member go to the former owner of a URL, while an empty process there founds another cluster.
+    #[tokio::test(start_paused = true)]
+    async fn a_call_reaches_the_new_owner_of_a_url_at_once() {
+        let (network, url) = (Arc::new(Network::default()), "http://a:1");
+        network.start(url, "former");
+        futures::future::join_all([network.ask(url), network.ask(url)]).await;
+        let mut unfinished = Box::pin(network.ask(url));
+        assert!(futures::poll!(&mut unfinished).is_pending());
+
+        let ((sender, incoming), state) = (mpsc::unbounded(), StartupState::default());
+        network.listeners.lock().push((url.parse().unwrap(), sender));
+        let prober = Prober::new(network.clone(), Arc::default());
+        let caller = Caller {
+            cluster: 7,
+            member: 8,
+            peer_urls: Vec::new(),
+        };
+        let respond = |request: &Request<_>| {
+            let (cluster, _) = caller_of(request.headers())?;
+            assert_eq!(cluster.0, 7);
+            state.on_call(caller.clone());
+            None
+        };
+        let mut incoming = incoming.boxed();
+        tokio::select! {
+            () = serve_without_member(&mut incoming, || true, respond) => unreachable!(),
+            _ = prober.probe(url, Some(&caller)) => {}
+        }
+        assert_eq!(state.heard(), [7].into());
+
+        assert_eq!(unfinished.await.unwrap(), "former");
+        network.start(url, "new");
+        assert_eq!(network.ask(url).await.unwrap(), "new");
     }
 
     /// Fault: idle connections take all places of a starting process, and further callers wait for them to end.

@@ -26,6 +26,12 @@ impl Prober {
         caller: Option<&Caller>,
         body: Option<Bytes>,
     ) -> Result<Profile, Error> {
+        // An empty process that has just got this URL listens only briefly for the calls of its former cluster.
+        if caller.is_some()
+            && let (Some(pool), Ok(url)) = (self.0.pool(), url.parse())
+        {
+            pool.forget(&url);
+        }
         let headers = caller.map(|caller| {
             vec![
                 (CLUSTER, format!("{:x}", caller.cluster)),
