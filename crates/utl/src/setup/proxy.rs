@@ -66,12 +66,18 @@ pub(super) fn is_unusable(folder: &Folder, client: &str, now_secs: i64) -> bool 
         && installer::check_pairs(folder, CLIENTS, client, &[&stem(client)], now_secs).is_err()
 }
 
-/// Returns whether a new certificate and key would overwrite nothing of the operator's. An unreadable file may be intact.
+/// Returns whether each file is missing or provably the setup's. One that seems damaged may be the operator's, in another format.
 fn is_replaceable(folder: &Folder, client: &str) -> bool {
-    let (dir, stem) = (folder.path(CLIENTS, client), stem(client));
-    let is_readable = |end: &str| folder.read_optional(&dir.join(format!("{stem}.{end}"))).is_ok();
-    let certificate = folder.certificate(CLIENTS, client, &stem).ok();
-    is_readable("pem") && is_readable("key") && certificate.as_ref().is_none_or(authority::is_generated_proxy)
+    let stem = stem(client);
+    let (certificate, key) = (format!("{stem}.pem"), format!("{stem}.key"));
+    let lacks = |file: &str| !folder.has(CLIENTS, client, file);
+    let Ok(found) = folder.certificate(CLIENTS, client, &stem) else {
+        return lacks(&certificate) && lacks(&key);
+    };
+    let is_matching =
+        |text: String| authority::public_key(text.as_bytes()).as_ref() == Some(found.public_key());
+    authority::is_generated_proxy(&found)
+        && (lacks(&key) || folder.read(CLIENTS, client, &key).is_ok_and(is_matching))
 }
 
 /// Returns the files that a renewal adds to a client's folder, and a warning that may be empty. A running application keeps
@@ -89,7 +95,7 @@ pub(super) fn renew(
         (Files::new(), String::new())
     } else if !is_replaceable(folder, client) {
         let warning = format!(
-            "\nWarning: {stem}.pem and {stem}.key are NOT replaced, because they are your own or can't be read. Replace \
+            "\nWarning: {stem}.pem and {stem}.key are NOT replaced, because they may be your own. Replace \
              them yourself, or move both away and run `setup renew {client}`.\n"
         );
         (Files::new(), warning)

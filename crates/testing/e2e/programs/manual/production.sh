@@ -191,6 +191,7 @@ apply --yes
 echo garbage >"$SETUP/clients/shop/shop-proxy.pem"
 apply >printed
 printed 'shop-proxy.pem or its key is unusable.*setup renew shop'
+rm "$SETUP"/clients/shop/shop-proxy.{pem,key}
 quorateutl setup renew shop --dir "$SETUP"
 openssl x509 -noout -in "$SETUP/clients/shop/shop-proxy.pem"
 

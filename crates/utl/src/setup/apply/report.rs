@@ -201,8 +201,8 @@ impl Session<'_> {
         for name in self.folder.names(CLIENTS).unwrap_or_default() {
             if proxy::is_unusable(self.folder, &name, self.validity.now_secs) {
                 notes.push(format!(
-                    "Warning: {CLIENTS}/{name}/{}.pem or its key is unusable. Run `setup renew {name}`, or replace them if \
-                     they are your own.",
+                    "Warning: {CLIENTS}/{name}/{}.pem or its key is unusable. Repair them, or move both away and run \
+                     `setup renew {name}`.",
                     proxy::stem(&name)
                 ));
             }

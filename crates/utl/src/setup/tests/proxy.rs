@@ -50,30 +50,26 @@ fn only_a_revocation_replaces_the_certificate_of_a_proxy() {
     assert!(read(LIST).contains(&hex::encode(leaked.serial())));
 }
 
-/// Faults: the installer advises a renewal that repairs nothing, or the repair passes for a harmless renewal.
+/// Faults: a file that only seems damaged is lost, the advice repairs nothing, or the repair passes for a harmless renewal.
 #[test]
-fn a_renewal_repairs_what_the_installer_refuses() {
+fn the_advice_for_an_unusable_proxy_repairs_it() {
     let workstation = Workstation::with(THREE);
     let (certificate, key) = ("clients/shop/shop-proxy.pem", "clients/shop/shop-proxy.key");
     let other_key = workstation.read("clients/shop/shop.key");
     for (file, text) in [(certificate, "garbage"), (key, "garbage"), (key, &other_key)] {
         workstation.write(file, text);
         workstation.run("installer shop").unwrap_err();
+        assert!(workstation.run("renew shop").unwrap().contains("move both away"));
+        assert_eq!(workstation.read(file), text);
+
+        fs::remove_file(workstation.path(certificate)).unwrap();
+        assert!(workstation.run("renew shop").unwrap().contains("move both away"));
+        fs::remove_file(workstation.path(key)).unwrap();
         let printed = workstation.run("renew shop").unwrap();
         assert!(printed.contains("shop can't reconnect"), "{printed}");
         workstation.run("installer shop").unwrap();
     }
     assert!(!workstation.run("renew shop").unwrap().contains("Warning"));
-
-    for file in [certificate, key] {
-        fs::remove_file(workstation.path(file)).unwrap();
-    }
-    assert!(
-        workstation
-            .run("renew shop")
-            .unwrap()
-            .contains("shop can't reconnect")
-    );
 }
 
 /// Faults: a renewal overwrites the operator's own files or ones that it can't read, or these block a revocation.
