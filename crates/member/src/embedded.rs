@@ -16,6 +16,10 @@ use tokio::sync::oneshot;
 #[derive(Clone, Debug)]
 pub struct Config(pub(crate) config::Config);
 
+// Lets programs use it inside `catch_unwind`. Only the types of callbacks lack these traits, and nothing here changes.
+impl std::panic::UnwindSafe for Config {}
+impl std::panic::RefUnwindSafe for Config {}
+
 /// Reads etcd's flags. Unlike the server program, it does not read environment variables.
 pub fn configure(flags: impl IntoIterator<Item = impl Into<String>>) -> anyhow::Result<Config> {
     configure_with(flags, Engines::built_in())

@@ -27,6 +27,10 @@ pub(crate) struct Finalizer<T> {
     backlog: Arc<Backlog>,
 }
 
+// Lets programs use a client inside `catch_unwind`. The sender lacks these traits, but a panic can't leave an item half sent.
+impl<T> std::panic::UnwindSafe for Finalizer<T> {}
+impl<T> std::panic::RefUnwindSafe for Finalizer<T> {}
+
 impl<T: Send + 'static> Finalizer<T> {
     /// Starts the thread. `prepare` runs within its runtime, and returns the handler. If any of that fails, the items
     /// are dropped.
