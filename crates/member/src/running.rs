@@ -105,7 +105,8 @@ impl Prepared {
             connector,
             authenticator: Some(authenticator),
             snapshot_dir: config.data_dir.join(member_dir::NAME).join(member_dir::RECEIVED),
-            connect_timeout: Duration::from_secs(1) + config.node.election_timeout,
+            // Members that are short of CPU time need seconds for their handshakes, and a repeated one delays the others.
+            connect_timeout: Duration::from_secs(4) + config.node.election_timeout,
             request_timeout: Duration::from_secs(5) + 2 * config.node.election_timeout,
             message_bytes_max: (config.node.request_bytes_max * 4).max(16 << 20),
             connections_max: self.fd_budget.peers - self.fd_budget.probes(),

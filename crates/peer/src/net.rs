@@ -5,9 +5,14 @@ use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixStream};
 use url::Url;
+
+/// Time after which an unanswered attempt to connect is replaced. The kernel would repeat it at growing intervals, and the
+/// host may have another address by now.
+const REDIAL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A connection, plain or encrypted.
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
@@ -69,12 +74,28 @@ pub async fn connect_tcp(url: &Url, local: Option<IpAddr>) -> io::Result<TcpStre
     let port = url
         .port_or_known_default()
         .ok_or_else(|| io::Error::other(format!("{url} has no port")))?;
-    let stream = match local {
-        None => TcpStream::connect(&resolve(host, port).await?[..]).await?,
-        Some(local) => connect_from(local, host, port).await?,
-    };
+    let stream = connect_resolved(|| resolve(host, port), host, local).await?;
     stream.set_nodelay(true)?;
     Ok(stream)
+}
+
+async fn connect_resolved<F: Future<Output = io::Result<Vec<SocketAddr>>>>(
+    resolve: impl Fn() -> F,
+    host: &str,
+    local: Option<IpAddr>,
+) -> io::Result<TcpStream> {
+    loop {
+        let addresses = resolve().await?;
+        let attempt = async {
+            match local {
+                None => TcpStream::connect(&addresses[..]).await,
+                Some(local) => connect_from(local, host, &addresses).await,
+            }
+        };
+        if let Ok(result) = tokio::time::timeout(REDIAL_INTERVAL, attempt).await {
+            return result;
+        }
+    }
 }
 
 async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
@@ -89,9 +110,9 @@ fn in_dialing_order(addresses: impl IntoIterator<Item = SocketAddr>) -> Vec<Sock
     addresses
 }
 
-async fn connect_from(local: IpAddr, host: &str, port: u16) -> io::Result<TcpStream> {
+async fn connect_from(local: IpAddr, host: &str, addresses: &[SocketAddr]) -> io::Result<TcpStream> {
     let mut last_error = io::Error::other(format!("{host} has no address of the same family as {local}"));
-    for address in tokio::net::lookup_host((host, port)).await? {
+    for &address in addresses {
         if address.is_ipv4() != local.is_ipv4() {
             continue;
         }
@@ -150,5 +171,23 @@ mod tests {
         );
         assert_eq!(in_dialing_order(local), [local[1], local[0]]);
         assert_eq!(in_dialing_order(remote), remote);
+    }
+
+    /// Fault: a member waits for the silent former address of a peer until its own, longer timeout.
+    #[tokio::test]
+    async fn a_silent_address_is_resolved_again() {
+        // A listener with a full queue drops further attempts.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let silent = socket.listen(0).unwrap();
+        let former = silent.local_addr().unwrap();
+        let _queued = TcpStream::connect(former).await.unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let present = listener.local_addr().unwrap();
+
+        let next = std::cell::Cell::new(former);
+        let resolve = || std::future::ready(Ok(vec![next.replace(present)]));
+        let stream = connect_resolved(resolve, "peer", None).await.unwrap();
+        assert_eq!(stream.peer_addr().unwrap(), present);
     }
 }

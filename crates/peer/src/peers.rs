@@ -41,7 +41,7 @@ pub struct Options {
     pub authenticator: Option<Arc<Authenticator>>,
     /// Directory for received snapshots; emptied at start. Must be on the file system of the store.
     pub snapshot_dir: PathBuf,
-    /// Timeout for connecting.
+    /// Timeout for connecting, including the handshakes.
     pub connect_timeout: Duration,
     /// Timeout for a unary request to another member.
     pub request_timeout: Duration,

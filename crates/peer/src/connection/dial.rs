@@ -315,7 +315,7 @@ async fn open(
     shared: &Shared,
     url: &str,
 ) -> Result<(Channel, Streaming<RaftBatch>, DirectSockets), OpenError> {
-    let direct = || upgrade::attempt(shared, peer.id, url);
+    let direct = || upgrade::attempt(shared, peer.id, url, shared.connect_timeout / 2);
     let channel = connect(&shared.connector, url, shared.connect_timeout);
     let (channel, first, second) = tokio::join!(channel, direct(), direct());
     let (fallback, fallback_end) = oneshot::channel();

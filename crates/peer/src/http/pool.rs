@@ -39,9 +39,10 @@ pub(super) enum Error {
 }
 
 impl Pool {
-    /// Makes the following requests reach whoever has the URL now. Connections that are in use are not reused either.
+    /// Makes the next request reach whoever has the URL now. A request that follows at once gets the same connection,
+    /// because the last one that became idle is taken first.
     pub(super) fn forget(&self, url: &Url) {
-        if let Some(idle) = self.0.lock().remove(url).and_then(|idle| idle.upgrade()) {
+        if let Some(idle) = self.0.lock().get(url).and_then(Weak::upgrade) {
             idle.0.lock().clear();
         }
     }
@@ -243,7 +244,21 @@ mod tests {
 
         assert_eq!(unfinished.await.unwrap(), "former");
         network.start(url, "new");
+        network.pool.forget(&url.parse().unwrap());
         assert_eq!(network.ask(url).await.unwrap(), "new");
+    }
+
+    /// Fault: a call that the next one overtakes needs a second handshake, so that slowness doubles the load.
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_call_keeps_its_connection() {
+        let (network, url) = (Network::default(), "http://a:1");
+        network.start(url, "a");
+        let mut introduction = Box::pin(network.ask(url));
+        assert!(futures::poll!(&mut introduction).is_pending());
+        network.pool.forget(&url.parse().unwrap());
+        introduction.await.unwrap();
+        network.ask(url).await.unwrap();
+        assert_eq!(network.connections.load(SeqCst), 1);
     }
 
     /// Fault: idle connections take all places of a starting process, and further callers wait for them to end.

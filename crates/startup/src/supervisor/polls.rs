@@ -20,6 +20,9 @@ const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(2);
 const ETCD_POLL_INTERVAL: Duration = Duration::from_secs(300);
 /// Time limit of a request.
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time limit of a call while an earlier request is unanswered. It would be heard too late after
+/// [`crate::founding::LISTEN_TIME`], and piled-up handshakes keep a slow member from responding at all.
+const EXTRA_CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state of the guard from which requests are sent.
 pub(super) struct Round {
@@ -63,10 +66,9 @@ impl Supervisor {
                 polls
                     .entry(key(target))
                     .and_modify(|poll| poll.is_etcd &= is_connected);
-                if polls
-                    .get(&key(target))
-                    .is_none_or(|poll| poll.is_due(target, &round, is_connected))
-                {
+                let last = polls.get(&key(target));
+                if last.is_none_or(|poll| poll.is_due(target, &round, is_connected)) {
+                    let is_extra = last.is_some_and(|poll| poll.is_running);
                     polls.insert(
                         key(target),
                         Poll {
@@ -82,7 +84,9 @@ impl Supervisor {
                         round.version,
                         round.time_of_day,
                     );
-                    requests.push(async move { (self.ask(&target, &own).await, target, version, sent) });
+                    requests.push(
+                        async move { (self.ask(&target, &own, is_extra).await, target, version, sent) },
+                    );
                 }
             }
             let own = &round.own;
@@ -90,6 +94,7 @@ impl Supervisor {
             tokio::select! {
                 biased;
                 Some((outcome, target, version, sent)) = requests.next() => {
+                    let Some(outcome) = outcome else { continue };
                     if let Some(poll) = polls.get_mut(&key(&target)) {
                         poll.is_running = false;
                         poll.is_etcd = matches!(&outcome, Outcome::Response(_, other) if !other.has_founding);
@@ -123,8 +128,13 @@ impl Supervisor {
         newcomer
     }
 
-    /// Returns the profile from the first URL of a member that responds.
-    async fn ask(&self, target: &Target, own: &Profile) -> Outcome {
+    /// Returns the profile from the first URL of a member that responds. The failure of an extra call proves nothing.
+    async fn ask(&self, target: &Target, own: &Profile, is_extra: bool) -> Option<Outcome> {
+        let limit = if is_extra {
+            EXTRA_CALL_TIMEOUT
+        } else {
+            POLL_TIMEOUT
+        };
         for url in &target.urls {
             let request = async {
                 if target.is_told {
@@ -136,13 +146,16 @@ impl Supervisor {
                     Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
                 }
             };
-            if let Ok(Some(other)) = timeout(POLL_TIMEOUT, request).await {
-                return Outcome::Response(url.clone(), other);
+            if let Ok(Some(other)) = timeout(limit, request).await {
+                return Some(Outcome::Response(url.clone(), other));
             }
         }
+        if is_extra {
+            return None;
+        }
         match target.is_watched && timeout(POLL_TIMEOUT, self.is_vacant(target)).await == Ok(true) {
-            true => Outcome::Vacancy,
-            false => Outcome::Silence,
+            true => Some(Outcome::Vacancy),
+            false => Some(Outcome::Silence),
         }
     }
 

@@ -23,6 +23,7 @@ pub struct TcpProxy {
 struct NetworkConditions {
     stalled: AtomicBool,
     delay_millis: AtomicU64,
+    connect_delay_millis: AtomicU64,
     /// Average number of bytes per flipped bit; 0 for none.
     bytes_per_flip: AtomicU64,
     corrupted: AtomicU64,
@@ -80,6 +81,12 @@ impl TcpProxy {
     pub fn delay(&self, by: Duration) {
         self.conditions.delay_millis.store(by.as_millis() as u64, Relaxed);
     }
+
+    /// Delays the beginning of each new connection.
+    pub fn delay_connections(&self, by: Duration) {
+        let millis = by.as_millis() as u64;
+        self.conditions.connect_delay_millis.store(millis, Relaxed);
+    }
 }
 
 impl Drop for TcpProxy {
@@ -92,6 +99,9 @@ impl Drop for TcpProxy {
 async fn connect(client: TcpStream, target: SocketAddr, conditions: Arc<NetworkConditions>) {
     let mut generation = conditions.generation.subscribe();
     generation.mark_unchanged();
+    if let delay @ 1.. = conditions.connect_delay_millis.load(Relaxed) {
+        tokio::time::sleep(Duration::from_millis(delay)).await;
+    }
     let Ok(server) = TcpStream::connect(target).await else {
         return;
     };

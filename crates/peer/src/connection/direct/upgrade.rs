@@ -15,8 +15,8 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from
 
 /// Fails with an older member, behind a proxy that does not pass upgrades on, and until the peer has admitted this member.
 /// The gRPC stream reports every error that matters.
-pub(crate) async fn attempt(shared: &Shared, to: MemberId, url: &str) -> Option<BoxIo> {
-    let opened = tokio::time::timeout(shared.connect_timeout / 2, open(shared, to, url)).await;
+pub(crate) async fn attempt(shared: &Shared, to: MemberId, url: &str, timeout: Duration) -> Option<BoxIo> {
+    let opened = tokio::time::timeout(timeout, open(shared, to, url)).await;
     opened.ok()?.ok()
 }
 
@@ -27,7 +27,7 @@ pub(crate) async fn retry(first: Option<BoxIo>, shared: &Shared, to: MemberId, u
     }
     let mut backoff = BACKOFF;
     loop {
-        if let Some(socket) = attempt(shared, to, url).await {
+        if let Some(socket) = attempt(shared, to, url, shared.connect_timeout).await {
             tracing::info!(peer = %to, url, "opened a direct stream after a failed attempt");
             return socket;
         }

@@ -1,6 +1,6 @@
 //! Clusters with TLS: accepted and rejected certificates, error messages, and reload of certificate files.
 
-use e2e::{Authority, Cluster, Identity, Member, Setup, eventually};
+use e2e::{Authority, Cluster, Identity, Member, Setup, TcpProxy, eventually};
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
@@ -627,4 +627,28 @@ async fn a_member_warns_before_the_certificate_of_a_client_expires() {
     client(authority.issue("nightly", 4)).ok(&["get", "a"]);
     expect_problem(0).await;
     assert_eq!(first_expiry(), distant);
+}
+
+/// Fault: members that are short of CPU time give up every handshake shortly before its end, and never elect a leader.
+#[tokio::test(flavor = "multi_thread")]
+async fn members_connect_although_their_handshakes_take_seconds() {
+    let authority = Authority::new();
+    let mut cluster = Setup::default().peer_tls(&authority).prepare(2);
+    let mut proxies = Vec::new();
+    for member in &cluster.members {
+        proxies.push(TcpProxy::start(member.peer_port).await);
+    }
+    cluster.route_peers_through(&Vec::from_iter(proxies.iter().map(|proxy| proxy.port)));
+    cluster.start_all();
+    cluster.wait_ready().await;
+    cluster.client().await.put("key", "kept", None).await.unwrap();
+
+    for (member, proxy) in cluster.members.iter_mut().zip(&proxies) {
+        member.kill();
+        proxy.delay_connections(Duration::from_millis(2500));
+    }
+    cluster.start_all();
+    cluster.wait_ready().await;
+    let response = cluster.client().await.get("key", None).await.unwrap();
+    assert_eq!(response.kvs()[0].value(), b"kept");
 }
