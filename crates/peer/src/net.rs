@@ -2,7 +2,7 @@
 
 use crate::Pool;
 use futures::future::BoxFuture;
-use futures::stream::{BoxStream, StreamExt};
+use futures::stream::{BoxStream, FuturesUnordered, StreamExt};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -13,6 +13,8 @@ use url::Url;
 /// Time after which an unanswered attempt to connect is replaced. The kernel would repeat it at growing intervals, and the
 /// host may have another address by now.
 const REDIAL_INTERVAL: Duration = Duration::from_secs(2);
+/// Time after which the next address of a host is tried too, as in RFC 8305.
+const FALLBACK_DELAY: Duration = Duration::from_millis(250);
 
 /// A connection, plain or encrypted.
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
@@ -35,6 +37,15 @@ pub trait Connector: Send + Sync + 'static {
     /// Connects and completes any handshake that precedes HTTP. TLS must not negotiate a protocol (ALPN): the same URLs
     /// serve HTTP/1 and HTTP/2, and the listener distinguishes them by their first bytes.
     fn connect(&self, url: Url) -> BoxFuture<'static, io::Result<BoxIo>>;
+
+    /// Like [`Connector::connect`], but fails with [`io::ErrorKind::TimedOut`] if the handshake alone takes longer than this.
+    fn connect_within(
+        &self,
+        url: Url,
+        _handshake_timeout: Duration,
+    ) -> BoxFuture<'static, io::Result<BoxIo>> {
+        self.connect(url)
+    }
 
     /// Returns the place for connections between two HTTP/1 requests. Without one, each request opens its own.
     fn pool(&self) -> Option<&Pool> {
@@ -86,12 +97,7 @@ async fn connect_resolved<F: Future<Output = io::Result<Vec<SocketAddr>>>>(
 ) -> io::Result<TcpStream> {
     loop {
         let addresses = resolve().await?;
-        let attempt = async {
-            match local {
-                None => TcpStream::connect(&addresses[..]).await,
-                Some(local) => connect_from(local, host, &addresses).await,
-            }
-        };
+        let attempt = first_to_accept(&addresses, host, local);
         if let Ok(result) = tokio::time::timeout(REDIAL_INTERVAL, attempt).await {
             return result;
         }
@@ -110,24 +116,37 @@ fn in_dialing_order(addresses: impl IntoIterator<Item = SocketAddr>) -> Vec<Sock
     addresses
 }
 
-async fn connect_from(local: IpAddr, host: &str, addresses: &[SocketAddr]) -> io::Result<TcpStream> {
-    let mut last_error = io::Error::other(format!("{host} has no address of the same family as {local}"));
-    for &address in addresses {
-        if address.is_ipv4() != local.is_ipv4() {
-            continue;
-        }
-        let socket = if local.is_ipv4() {
-            TcpSocket::new_v4()?
-        } else {
-            TcpSocket::new_v6()?
-        };
-        socket.bind(SocketAddr::new(local, 0))?;
-        match socket.connect(address).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => last_error = error,
+async fn first_to_accept(
+    addresses: &[SocketAddr],
+    host: &str,
+    local: Option<IpAddr>,
+) -> io::Result<TcpStream> {
+    let fits = |address: &&SocketAddr| local.is_none_or(|local| local.is_ipv4() == address.is_ipv4());
+    let (mut untried, mut attempts) = (addresses.iter().filter(fits), FuturesUnordered::new());
+    let mut last_error = io::Error::other(match local {
+        Some(local) => format!("{host} has no address of the same family as {local}"),
+        None => format!("{host} has no address"),
+    });
+    loop {
+        attempts.extend(untried.next().map(|&address| connect_from(local, address)));
+        match tokio::time::timeout(FALLBACK_DELAY, attempts.next()).await {
+            Ok(Some(Ok(stream))) => return Ok(stream),
+            Ok(Some(Err(error))) => last_error = error,
+            Ok(None) => return Err(last_error),
+            Err(_) => {}
         }
     }
-    Err(last_error)
+}
+
+async fn connect_from(local: Option<IpAddr>, address: SocketAddr) -> io::Result<TcpStream> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    if let Some(local) = local {
+        socket.bind(SocketAddr::new(local, 0))?;
+    }
+    socket.connect(address).await
 }
 
 /// Returns the path of a `unix` URL. As in etcd, `unix://name:port` is the file `name:port` in the working directory.
@@ -173,21 +192,41 @@ mod tests {
         assert_eq!(in_dialing_order(remote), remote);
     }
 
+    /// Returns an address that drops attempts to connect, because the queue of its listener is full.
+    async fn silent_address() -> (SocketAddr, TcpListener, TcpStream) {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let listener = socket.listen(0).unwrap();
+        let address = listener.local_addr().unwrap();
+        (address, listener, TcpStream::connect(address).await.unwrap())
+    }
+
     /// Fault: a member waits for the silent former address of a peer until its own, longer timeout.
     #[tokio::test]
     async fn a_silent_address_is_resolved_again() {
-        // A listener with a full queue drops further attempts.
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-        let silent = socket.listen(0).unwrap();
-        let former = silent.local_addr().unwrap();
-        let _queued = TcpStream::connect(former).await.unwrap();
+        let (former, _silent, _queued) = silent_address().await;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let present = listener.local_addr().unwrap();
-
         let next = std::cell::Cell::new(former);
         let resolve = || std::future::ready(Ok(vec![next.replace(present)]));
         let stream = connect_resolved(resolve, "peer", None).await.unwrap();
         assert_eq!(stream.peer_addr().unwrap(), present);
+    }
+
+    /// Fault: a host is never reached if its first address drops packets, as with a broken IPv6 route.
+    #[tokio::test]
+    async fn every_address_of_a_host_is_tried() {
+        let (silent, _silent, _queued) = silent_address().await;
+        let closed = TcpSocket::new_v4().unwrap();
+        closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let refusing = closed.local_addr().unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let open = listener.local_addr().unwrap();
+        for local in [None, Some(open.ip())] {
+            let stream = first_to_accept(&[silent, refusing, open], "peer", local).await;
+            assert_eq!(stream.unwrap().peer_addr().unwrap(), open);
+            let error = first_to_accept(&[refusing], "peer", local).await.unwrap_err();
+            assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
+        }
     }
 }

@@ -47,8 +47,9 @@ pub trait Network: Send + Sync + 'static {
     /// Asks for the state of a process. With `caller`, a process without data learns of this member.
     async fn probe(&self, url: &str, caller: Option<&Caller>) -> Answer;
 
-    /// Sends this member's profile, and returns that of the member at `url`.
-    async fn exchange(&self, url: &str, own: &Profile) -> Option<Profile>;
+    /// Sends this member's profile, and returns that of the member at `url`. Never completes if the machine accepts the
+    /// connection, and the handshake then takes longer than `handshake_timeout`.
+    async fn exchange(&self, url: &str, own: &Profile, handshake_timeout: Duration) -> Option<Profile>;
 
     /// Returns whether the machine at `url` refuses the connection, which shows that it is reachable and runs no member.
     async fn refuses(&self, _url: &str) -> bool {

@@ -15,6 +15,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
+use tokio::time::timeout;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -193,6 +194,10 @@ impl Connector for PeerConnector {
     }
 
     fn connect(&self, url: Url) -> BoxFuture<'static, io::Result<BoxIo>> {
+        self.connect_within(url, Duration::MAX)
+    }
+
+    fn connect_within(&self, url: Url, handshake_timeout: Duration) -> BoxFuture<'static, io::Result<BoxIo>> {
         let local = self.local;
         let load =
             || Ok::<_, net::tls::Error>((self.tls.revocations()?, TlsConnector::from(self.tls.config()?)));
@@ -208,13 +213,13 @@ impl Connector for PeerConnector {
                     let name = ServerName::try_from(host).map_err(io::Error::other)?;
                     let stream = peer::connect_tcp(&url, local).await?;
                     let to = stream.peer_addr().ok();
-                    connect_tls(connector, name, stream, to).await
+                    timeout(handshake_timeout, connect_tls(connector, name, stream, to)).await?
                 }
                 ("unixs", Some(connector)) => {
                     let host = url.host_str().unwrap_or_default().to_owned();
                     let name = ServerName::try_from(host).map_err(io::Error::other)?;
                     let stream = UnixStream::connect(peer::unix_path(&url)).await?;
-                    connect_tls(connector, name, stream, None).await
+                    timeout(handshake_timeout, connect_tls(connector, name, stream, None)).await?
                 }
                 (scheme, _) => Err(io::Error::other(format!("unsupported URL scheme {scheme}"))),
             }

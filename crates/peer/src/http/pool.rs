@@ -1,7 +1,7 @@
 //! Reuses HTTP/1 connections. Members that start together send each other hundreds of small requests. With a TLS handshake
 //! for each, a busy machine misses the timeouts, and the repeated requests keep it busy.
 
-use crate::Connector;
+use crate::{BoxIo, Connector};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::Full;
@@ -39,14 +39,6 @@ pub(super) enum Error {
 }
 
 impl Pool {
-    /// Makes the next request reach whoever has the URL now. A request that follows at once gets the same connection,
-    /// because the last one that became idle is taken first.
-    pub(super) fn forget(&self, url: &Url) {
-        if let Some(idle) = self.0.lock().get(url).and_then(Weak::upgrade) {
-            idle.0.lock().clear();
-        }
-    }
-
     fn idle(&self, url: &Url) -> Arc<Idle> {
         let mut urls = self.0.lock();
         urls.retain(|_, idle| idle.strong_count() > 0);
@@ -74,6 +66,13 @@ impl Idle {
 }
 
 impl Pooled {
+    async fn new(io: BoxIo) -> Result<Pooled, http1::Error> {
+        Ok(Pooled {
+            connection: Connection::new(io).await?,
+            expiry: Instant::now() + LIFETIME,
+        })
+    }
+
     /// Becomes idle again only after a complete response.
     async fn exchange(
         mut self,
@@ -105,18 +104,33 @@ pub(super) async fn exchange(
             result => return Ok(result?),
         }
     }
-    let opened = Pooled {
-        connection: Connection::new(connector.connect(url).await?).await?,
-        expiry: Instant::now() + LIFETIME,
-    };
+    let opened = Pooled::new(connector.connect(url).await?).await?;
     Ok(opened.exchange(idle, request, bytes_max).await?)
+}
+
+/// Replaces the idle connections to a URL by one to its present owner. Requests that follow without a pause get that one,
+/// because the last connection to become idle is taken first.
+pub(super) async fn renew(
+    connector: &dyn Connector,
+    url: Url,
+    handshake_timeout: Duration,
+) -> io::Result<()> {
+    let Some(pool) = connector.pool() else {
+        return Ok(());
+    };
+    let io = connector.connect_within(url.clone(), handshake_timeout).await?;
+    let opened = Pooled::new(io).await.map_err(io::Error::other)?;
+    let idle = pool.idle(&url);
+    idle.0.lock().clear();
+    idle.put(opened);
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::http::{call, foundings::caller_of, join::serve_without_member, json};
-    use crate::{BoxIo, IncomingConnection, Prober};
+    use crate::{IncomingConnection, Prober};
     use futures::channel::mpsc;
     use futures::future::BoxFuture;
     use futures::{FutureExt, StreamExt};
@@ -160,6 +174,10 @@ mod tests {
                 let is_open = || !is_closed.load(SeqCst);
                 serve_without_member(&mut incoming.boxed(), is_open, |_| Some(json(&name))).await;
             })
+        }
+
+        async fn renew(&self, url: &str) {
+            renew(self, url.parse().unwrap(), LIFETIME).await.unwrap();
         }
 
         async fn ask(&self, url: &str) -> Option<String> {
@@ -244,7 +262,7 @@ mod tests {
 
         assert_eq!(unfinished.await.unwrap(), "former");
         network.start(url, "new");
-        network.pool.forget(&url.parse().unwrap());
+        network.renew(url).await;
         assert_eq!(network.ask(url).await.unwrap(), "new");
     }
 
@@ -255,10 +273,12 @@ mod tests {
         network.start(url, "a");
         let mut introduction = Box::pin(network.ask(url));
         assert!(futures::poll!(&mut introduction).is_pending());
-        network.pool.forget(&url.parse().unwrap());
+        network.renew(url).await;
+        let mut next_call = Box::pin(network.ask(url));
+        assert!(futures::poll!(&mut next_call).is_pending());
         introduction.await.unwrap();
         network.ask(url).await.unwrap();
-        assert_eq!(network.connections.load(SeqCst), 1);
+        assert_eq!(network.connections.load(SeqCst), 2);
     }
 
     /// Fault: idle connections take all places of a starting process, and further callers wait for them to end.

@@ -2,14 +2,16 @@
 
 use super::foundings::PATH;
 use super::join::HEARD_PATH;
-use super::{exchange, is_not_found};
+use super::{TIMEOUT, exchange, is_not_found, pool};
 use crate::identity::{CLUSTER, MEMBER, URLS};
 use crate::proof::wire::PROOF;
 use crate::{Authenticator, Connector, Error, nonce_of};
 use bytes::Bytes;
 use startup::{Answer, Caller, Network, Profile};
 use state_machine::membership::Member;
+use std::io;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 /// Sends the requests of a member's start and of its supervisor.
 pub struct Prober(Arc<dyn Connector>, Arc<OnceLock<Arc<Authenticator>>>);
@@ -20,18 +22,22 @@ impl Prober {
         Prober(connector, member)
     }
 
+    /// Opens the connection for a call. An empty process that has just got the URL listens only briefly for its former cluster.
+    async fn reconnect(&self, url: &str, handshake_timeout: Duration) -> io::Result<()> {
+        pool::renew(
+            &*self.0,
+            url.parse().map_err(io::Error::other)?,
+            handshake_timeout,
+        )
+        .await
+    }
+
     async fn profile(
         &self,
         url: &str,
         caller: Option<&Caller>,
         body: Option<Bytes>,
     ) -> Result<Profile, Error> {
-        // An empty process that has just got this URL listens only briefly for the calls of its former cluster.
-        if caller.is_some()
-            && let (Some(pool), Ok(url)) = (self.0.pool(), url.parse())
-        {
-            pool.forget(&url);
-        }
         let headers = caller.map(|caller| {
             vec![
                 (CLUSTER, format!("{:x}", caller.cluster)),
@@ -85,6 +91,9 @@ impl Prober {
 #[tonic::async_trait]
 impl Network for Prober {
     async fn probe(&self, url: &str, caller: Option<&Caller>) -> Answer {
+        if caller.is_some() && self.reconnect(url, TIMEOUT).await.is_err() {
+            return Answer::Silent;
+        }
         match self.profile(url, caller, None).await {
             Ok(profile) if profile.lacks_members() => match self.members(url).await {
                 Ok((_, members)) => Answer::Running(Box::new(profile.with_members(members))),
@@ -96,9 +105,18 @@ impl Network for Prober {
         }
     }
 
-    async fn exchange(&self, url: &str, own: &Profile) -> Option<Profile> {
+    async fn exchange(&self, url: &str, own: &Profile, handshake_timeout: Duration) -> Option<Profile> {
+        let caller = own.caller();
+        if caller.is_some() {
+            match self.reconnect(url, handshake_timeout).await {
+                Ok(()) => {}
+                // Otherwise the calls would reach the member's next URL at uneven intervals.
+                Err(error) if error.kind() == io::ErrorKind::TimedOut => std::future::pending().await,
+                Err(_) => return None,
+            }
+        }
         let sent = self
-            .profile(url, own.caller().as_ref(), Some(own.to_json().into()))
+            .profile(url, caller.as_ref(), Some(own.to_json().into()))
             .await;
         sent.ok()
     }
@@ -106,7 +124,7 @@ impl Network for Prober {
     async fn refuses(&self, url: &str) -> bool {
         let Ok(url) = url.parse() else { return false };
         let attempt = self.0.connect(url).await;
-        attempt.is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused)
+        attempt.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
     }
 }
 

@@ -10,7 +10,7 @@ use futures::stream::FuturesUnordered;
 use model::MemberId;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 /// Interval of requests to a member that is not connected. Shorter than [`crate::founding::LISTEN_TIME`].
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
@@ -20,9 +20,9 @@ const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(2);
 const ETCD_POLL_INTERVAL: Duration = Duration::from_secs(300);
 /// Time limit of a request.
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time limit of a call while an earlier request is unanswered. It would be heard too late after
-/// [`crate::founding::LISTEN_TIME`], and piled-up handshakes keep a slow member from responding at all.
-const EXTRA_CALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time limit of the handshake of a call beside an unanswered request. It is longer than an empty process listens, and keeps
+/// handshakes from piling up at a slow member.
+const EXTRA_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state of the guard from which requests are sent.
 pub(super) struct Round {
@@ -59,6 +59,7 @@ impl Supervisor {
         let (mut requests, mut barriers) = (FuturesUnordered::new(), FuturesUnordered::new());
         while let Some(round) = self.update(Guard::tick).await {
             yield_after_blocking().await;
+            let now = Instant::now();
             polls.retain(|known, _| round.targets.iter().any(|target| key(target) == *known));
             for target in &round.targets {
                 let is_connected =
@@ -91,6 +92,8 @@ impl Supervisor {
             }
             let own = &round.own;
             let is_starting = own.record().stage == Stage::New || (own.status.is_ready && !own.has_served());
+            let pause = if is_starting { TICK } else { POLL_INTERVAL };
+            let next_round = next_round(polls.values().map(|poll| poll.sent), now, pause);
             tokio::select! {
                 biased;
                 Some((outcome, target, version, sent)) = requests.next() => {
@@ -111,7 +114,7 @@ impl Supervisor {
                 }
                 () = self.changed.notified() => {}
                 () = node.ready(), if !own.status.is_ready => {}
-                () = sleep(if is_starting { TICK } else { POLL_INTERVAL }) => {}
+                () = sleep_until(next_round) => {}
             }
         }
     }
@@ -130,15 +133,18 @@ impl Supervisor {
 
     /// Returns the profile from the first URL of a member that responds. The failure of an extra call proves nothing.
     async fn ask(&self, target: &Target, own: &Profile, is_extra: bool) -> Option<Outcome> {
-        let limit = if is_extra {
-            EXTRA_CALL_TIMEOUT
-        } else {
-            POLL_TIMEOUT
+        let handshake_timeout = match is_extra {
+            true => EXTRA_HANDSHAKE_TIMEOUT,
+            false => POLL_TIMEOUT,
         };
         for url in &target.urls {
             let request = async {
                 if target.is_told {
-                    return self.network.exchange(url, own).await.map(Box::new);
+                    return self
+                        .network
+                        .exchange(url, own, handshake_timeout)
+                        .await
+                        .map(Box::new);
                 }
                 let caller = own.caller().filter(|_| target.is_called);
                 match self.network.probe(url, caller.as_ref()).await {
@@ -146,7 +152,7 @@ impl Supervisor {
                     Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
                 }
             };
-            if let Ok(Some(other)) = timeout(limit, request).await {
+            if let Ok(Some(other)) = timeout(POLL_TIMEOUT, request).await {
                 return Some(Outcome::Response(url.clone(), other));
             }
         }
@@ -190,5 +196,28 @@ impl Poll {
             _ => POLL_INTERVAL,
         };
         self.sent.elapsed() >= interval
+    }
+}
+
+/// Returns the time at which the next call may be due. Rounds that other events cause must not postpone it.
+fn next_round(sent: impl Iterator<Item = Instant>, now: Instant, pause: Duration) -> Instant {
+    let due = sent.map(|sent| sent + POLL_INTERVAL).filter(|due| *due > now);
+    due.fold(now + pause, Instant::min)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Faults: a response shortly before a call doubles the gap between two calls, or an old request causes a busy loop.
+    #[test]
+    fn a_round_in_between_does_not_postpone_a_call() {
+        let first = Instant::now();
+        let at = |millis| first + Duration::from_millis(millis);
+        let after = |now, pause| next_round([at(0), at(100)].into_iter(), at(now), pause);
+        assert_eq!(after(399, POLL_INTERVAL), at(400));
+        assert_eq!(after(400, POLL_INTERVAL), at(500));
+        assert_eq!(after(500, POLL_INTERVAL), at(900));
+        assert_eq!(after(100, TICK), at(100) + TICK);
     }
 }

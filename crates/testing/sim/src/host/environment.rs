@@ -68,7 +68,7 @@ impl Network for Requests {
         self.send(url, Request::Connect).await
     }
 
-    async fn exchange(&self, url: &str, own: &Profile) -> Option<Profile> {
+    async fn exchange(&self, url: &str, own: &Profile, _: std::time::Duration) -> Option<Profile> {
         self.send(url, |sender| Request::Exchange(Box::new(own.clone()), sender))
             .await
     }
