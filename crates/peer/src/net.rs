@@ -38,7 +38,7 @@ pub trait Connector: Send + Sync + 'static {
     /// serve HTTP/1 and HTTP/2, and the listener distinguishes them by their first bytes.
     fn connect(&self, url: Url) -> BoxFuture<'static, io::Result<BoxIo>>;
 
-    /// Like [`Connector::connect`], but fails with [`io::ErrorKind::TimedOut`] if the handshake alone takes longer than this.
+    /// Like [`Connector::connect`], but fails if the handshake alone takes longer than this.
     fn connect_within(
         &self,
         url: Url,

@@ -47,7 +47,7 @@ pub trait Network: Send + Sync + 'static {
     /// Asks for the state of a process. With `caller`, a process without data learns of this member.
     async fn probe(&self, url: &str, caller: Option<&Caller>) -> Answer;
 
-    /// Sends this member's profile, and returns that of the member at `url`. Never completes if the machine accepts the
+    /// Sends this member's profile, and returns that of the member at `url`. Gives up if the machine accepts the
     /// connection, and the handshake then takes longer than `handshake_timeout`.
     async fn exchange(&self, url: &str, own: &Profile, handshake_timeout: Duration) -> Option<Profile>;
 

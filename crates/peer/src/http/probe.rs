@@ -108,12 +108,7 @@ impl Network for Prober {
     async fn exchange(&self, url: &str, own: &Profile, handshake_timeout: Duration) -> Option<Profile> {
         let caller = own.caller();
         if caller.is_some() {
-            match self.reconnect(url, handshake_timeout).await {
-                Ok(()) => {}
-                // Otherwise the calls would reach the member's next URL at uneven intervals.
-                Err(error) if error.kind() == io::ErrorKind::TimedOut => std::future::pending().await,
-                Err(_) => return None,
-            }
+            self.reconnect(url, handshake_timeout).await.ok()?;
         }
         let sent = self
             .profile(url, caller.as_ref(), Some(own.to_json().into()))

@@ -4,9 +4,9 @@ use super::{Supervisor, TICK};
 use crate::divergence::{Guard, Profile, Target};
 use crate::files::blocking::yield_after_blocking;
 use crate::founding::Stage;
-use crate::{Answer, Node};
+use crate::{Answer, Network, Node};
 use futures::StreamExt;
-use futures::stream::FuturesUnordered;
+use futures::stream::{FuturesOrdered, FuturesUnordered};
 use model::MemberId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -131,30 +131,14 @@ impl Supervisor {
         newcomer
     }
 
-    /// Returns the profile from the first URL of a member that responds. The failure of an extra call proves nothing.
+    /// Sends a request to a member. The failure of an extra call proves nothing.
     async fn ask(&self, target: &Target, own: &Profile, is_extra: bool) -> Option<Outcome> {
         let handshake_timeout = match is_extra {
             true => EXTRA_HANDSHAKE_TIMEOUT,
             false => POLL_TIMEOUT,
         };
-        for url in &target.urls {
-            let request = async {
-                if target.is_told {
-                    return self
-                        .network
-                        .exchange(url, own, handshake_timeout)
-                        .await
-                        .map(Box::new);
-                }
-                let caller = own.caller().filter(|_| target.is_called);
-                match self.network.probe(url, caller.as_ref()).await {
-                    Answer::Running(other) => Some(other),
-                    Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
-                }
-            };
-            if let Ok(Some(other)) = timeout(POLL_TIMEOUT, request).await {
-                return Some(Outcome::Response(url.clone(), other));
-            }
+        if let Some((url, other)) = ask_urls(&*self.network, target, own, handshake_timeout).await {
+            return Some(Outcome::Response(url, other));
         }
         if is_extra {
             return None;
@@ -199,6 +183,42 @@ impl Poll {
     }
 }
 
+/// Returns the first URL of a member that responds, and the profile from there. Asks all at once, because an empty process
+/// would no longer listen after a silent URL.
+async fn ask_urls(
+    network: &dyn Network,
+    target: &Target,
+    own: &Profile,
+    handshake_timeout: Duration,
+) -> Option<(String, Box<Profile>)> {
+    let mut responses = FuturesOrdered::new();
+    for url in &target.urls {
+        let request = async move {
+            if target.is_told {
+                return network.exchange(url, own, handshake_timeout).await.map(Box::new);
+            }
+            let caller = own.caller().filter(|_| target.is_called);
+            match network.probe(url, caller.as_ref()).await {
+                Answer::Running(other) => Some(other),
+                Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
+            }
+        };
+        responses.push_back(async move { Some((url.clone(), timeout(POLL_TIMEOUT, request).await.ok()??)) });
+    }
+    let mut first = None;
+    while let Some(response) = responses.next().await {
+        // Another cluster at one URL says nothing about the process at the next.
+        let is_own_cluster = response
+            .as_ref()
+            .is_some_and(|(_, other)| other.record().cluster == own.record().cluster);
+        first = first.or(response);
+        if is_own_cluster {
+            break;
+        }
+    }
+    first
+}
+
 /// Returns the time at which the next call may be due. Rounds that other events cause must not postpone it.
 fn next_round(sent: impl Iterator<Item = Instant>, now: Instant, pause: Duration) -> Instant {
     let due = sent.map(|sent| sent + POLL_INTERVAL).filter(|due| *due > now);
@@ -208,6 +228,52 @@ fn next_round(sent: impl Iterator<Item = Instant>, now: Instant, pause: Duration
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Caller;
+    use futures::FutureExt;
+
+    /// Responds with the cluster that a URL names, or never. Records the URLs.
+    #[derive(Default)]
+    struct Urls(parking_lot::Mutex<Vec<String>>);
+
+    #[async_trait::async_trait]
+    impl Network for Urls {
+        async fn probe(&self, _: &str, _: Option<&Caller>) -> Answer {
+            unreachable!("peers are told")
+        }
+
+        async fn exchange(&self, url: &str, _: &Profile, _: Duration) -> Option<Profile> {
+            self.0.lock().push(url.to_owned());
+            match url.parse() {
+                Ok(cluster) => Some(Profile::of_earlier_program(url, cluster, Vec::new())),
+                Err(_) => std::future::pending().await,
+            }
+        }
+    }
+
+    /// Faults: a silent URL or another cluster keeps the call from the next URL, or a silent one delays a response.
+    #[tokio::test]
+    async fn all_urls_of_a_member_are_called_at_once() {
+        let own = Profile::of_earlier_program("own", 1, Vec::new());
+        let ask = |urls: [&str; 2]| {
+            let target = Target {
+                id: MemberId(2),
+                urls: urls.map(str::to_owned).into(),
+                is_peer: true,
+                is_told: true,
+                is_watched: false,
+                is_called: true,
+                has_moved: false,
+            };
+            let network = Urls::default();
+            let response = ask_urls(&network, &target, &own, POLL_TIMEOUT).now_or_never();
+            (response.flatten().map(|(url, _)| url), network.0.into_inner())
+        };
+        for urls in [["silent", "1"], ["7", "silent"]] {
+            assert_eq!(ask(urls), (None, urls.map(str::to_owned).into()));
+        }
+        assert_eq!(ask(["1", "silent"]).0.unwrap(), "1");
+        assert_eq!(ask(["7", "1"]).0.unwrap(), "7");
+    }
 
     /// Faults: a response shortly before a call doubles the gap between two calls, or an old request causes a busy loop.
     #[test]
