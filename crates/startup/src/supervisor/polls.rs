@@ -207,12 +207,12 @@ async fn ask_urls(
     }
     let mut first = None;
     while let Some(response) = responses.next().await {
-        // Another cluster at one URL says nothing about the process at the next.
-        let is_own_cluster = response
-            .as_ref()
-            .is_some_and(|(_, other)| other.record().cluster == own.record().cluster);
+        // Anyone else at one URL says nothing about the process at the next.
+        let record = response.as_ref().map(|(_, other)| other.record());
+        let is_target =
+            record.is_some_and(|it| (it.cluster, it.member) == (own.record().cluster, target.id.0));
         first = first.or(response);
-        if is_own_cluster {
+        if is_target {
             break;
         }
     }
@@ -231,7 +231,7 @@ mod tests {
     use crate::Caller;
     use futures::FutureExt;
 
-    /// Responds with the cluster that a URL names, or never. Records the URLs.
+    /// Responds as the cluster and the member that a URL names, or never. Records the URLs.
     #[derive(Default)]
     struct Urls(parking_lot::Mutex<Vec<String>>);
 
@@ -243,14 +243,16 @@ mod tests {
 
         async fn exchange(&self, url: &str, _: &Profile, _: Duration) -> Option<Profile> {
             self.0.lock().push(url.to_owned());
-            match url.parse() {
-                Ok(cluster) => Some(Profile::of_earlier_program(url, cluster, Vec::new())),
-                Err(_) => std::future::pending().await,
-            }
+            let Some((cluster, member)) = url.split_once('/') else {
+                return std::future::pending().await;
+            };
+            let mut profile = Profile::of_earlier_program(url, cluster.parse().unwrap(), Vec::new());
+            profile.status.record.member = member.parse().unwrap();
+            Some(profile)
         }
     }
 
-    /// Faults: a silent URL or another cluster keeps the call from the next URL, or a silent one delays a response.
+    /// Faults: a silent URL or another process keeps the call from the next URL, or a silent one delays a response.
     #[tokio::test]
     async fn all_urls_of_a_member_are_called_at_once() {
         let own = Profile::of_earlier_program("own", 1, Vec::new());
@@ -268,11 +270,11 @@ mod tests {
             let response = ask_urls(&network, &target, &own, POLL_TIMEOUT).now_or_never();
             (response.flatten().map(|(url, _)| url), network.0.into_inner())
         };
-        for urls in [["silent", "1"], ["7", "silent"]] {
+        for urls in [["silent", "1/2"], ["7/2", "silent"], ["1/3", "silent"]] {
             assert_eq!(ask(urls), (None, urls.map(str::to_owned).into()));
         }
-        assert_eq!(ask(["1", "silent"]).0.unwrap(), "1");
-        assert_eq!(ask(["7", "1"]).0.unwrap(), "7");
+        assert_eq!(ask(["1/2", "silent"]).0.unwrap(), "1/2");
+        assert_eq!(ask(["7/2", "1/2"]).0.unwrap(), "7/2");
     }
 
     /// Faults: a response shortly before a call doubles the gap between two calls, or an old request causes a busy loop.
