@@ -4,9 +4,9 @@ use compare::compatibility::{Build, data, recorded};
 
 /// Checks this file of all releases, among which must be `oldest` and all later ones of [`RELEASES`].
 async fn check(name: &str, oldest: &str) {
-    const RELEASES: [&str; 10] = [
+    const RELEASES: [&str; 11] = [
         "ccdf7bc", "2679cb8", "5c7bd85", "0115238", "12cd78f4", "0.3.0", "66047f99", "2c35b779", "e0a25490",
-        "8b7e0fdd",
+        "8b7e0fdd", "0.7.0",
     ];
     let files = recorded(&format!("{name}.tar.gz"));
     for release in RELEASES.into_iter().skip_while(|release| *release != oldest) {

@@ -8,7 +8,7 @@ use std::process::Command;
 fn files(name: &str) -> Vec<PathBuf> {
     let files = recorded(name);
     let is_new = [compactions::FILE, tokens::FILE].contains(&name);
-    for release in &["e0a25490", "8b7e0fdd"][usize::from(is_new)..] {
+    for release in &["e0a25490", "8b7e0fdd", "0.7.0"][usize::from(is_new)..] {
         let file = compare::compatibility::releases_dir().join(release).join(name);
         assert!(files.contains(&file), "{files:?}");
     }
