@@ -9,6 +9,7 @@ use futures::StreamExt;
 use futures::stream::{FuturesOrdered, FuturesUnordered};
 use model::MemberId;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -137,7 +138,7 @@ impl Supervisor {
             true => EXTRA_HANDSHAKE_TIMEOUT,
             false => POLL_TIMEOUT,
         };
-        if let Some((url, other)) = ask_urls(&*self.network, target, own, handshake_timeout).await {
+        if let Some((url, other)) = ask_urls(&self.network, target, own, handshake_timeout).await {
             return Some(Outcome::Response(url, other));
         }
         if is_extra {
@@ -186,37 +187,43 @@ impl Poll {
 /// Returns the first URL of a member that responds, and the profile from there. Asks all at once, because an empty process
 /// would no longer listen after a silent URL.
 async fn ask_urls(
-    network: &dyn Network,
+    network: &Arc<dyn Network>,
     target: &Target,
     own: &Profile,
     handshake_timeout: Duration,
 ) -> Option<(String, Box<Profile>)> {
     let mut responses = FuturesOrdered::new();
     for url in &target.urls {
-        let request = async move {
-            if target.is_told {
-                return network.exchange(url, own, handshake_timeout).await.map(Box::new);
-            }
-            let caller = own.caller().filter(|_| target.is_called);
-            match network.probe(url, caller.as_ref()).await {
-                Answer::Running(other) => Some(other),
-                Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
-            }
-        };
-        responses.push_back(async move { Some((url.clone(), timeout(POLL_TIMEOUT, request).await.ok()??)) });
+        let (network, own, url) = (network.clone(), own.clone(), url.clone());
+        let (is_told, is_called) = (target.is_told, target.is_called);
+        responses.push_back(async move {
+            let request = async {
+                if is_told {
+                    return network
+                        .exchange(&url, &own, handshake_timeout)
+                        .await
+                        .map(Box::new);
+                }
+                let caller = own.caller().filter(|_| is_called);
+                match network.probe(&url, caller.as_ref()).await {
+                    Answer::Running(other) => Some(other),
+                    Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
+                }
+            };
+            let other = timeout(POLL_TIMEOUT, request).await.ok()??;
+            Some((url, other))
+        });
     }
-    let mut first = None;
     while let Some(response) = responses.next().await {
-        // Anyone else at one URL says nothing about the process at the next.
-        let record = response.as_ref().map(|(_, other)| other.record());
-        let is_target =
-            record.is_some_and(|it| (it.cluster, it.member) == (own.record().cluster, target.id.0));
-        first = first.or(response);
-        if is_target {
-            break;
+        if response.is_some() {
+            // That URL may lead to someone else, so the other calls must still arrive.
+            if !responses.is_empty() {
+                tokio::spawn(responses.count());
+            }
+            return response;
         }
     }
-    first
+    None
 }
 
 /// Returns the time at which the next call may be due. Rounds that other events cause must not postpone it.
@@ -230,10 +237,10 @@ mod tests {
     use super::*;
     use crate::Caller;
     use futures::FutureExt;
+    use tokio::sync::mpsc;
 
-    /// Responds as the cluster and the member that a URL names, or never. Records the URLs.
-    #[derive(Default)]
-    struct Urls(parking_lot::Mutex<Vec<String>>);
+    /// Never responds at the URL `silent`. Reports the calls that arrive, those at `slow` after a pause.
+    struct Urls(mpsc::UnboundedSender<String>);
 
     #[async_trait::async_trait]
     impl Network for Urls {
@@ -242,17 +249,17 @@ mod tests {
         }
 
         async fn exchange(&self, url: &str, _: &Profile, _: Duration) -> Option<Profile> {
-            self.0.lock().push(url.to_owned());
-            let Some((cluster, member)) = url.split_once('/') else {
-                return std::future::pending().await;
-            };
-            let mut profile = Profile::of_earlier_program(url, cluster.parse().unwrap(), Vec::new());
-            profile.status.record.member = member.parse().unwrap();
-            Some(profile)
+            match url {
+                "silent" => std::future::pending().await,
+                "slow" => tokio::task::yield_now().await,
+                _ => {}
+            }
+            self.0.send(url.to_owned()).unwrap();
+            Some(Profile::of_earlier_program(url, 1, Vec::new()))
         }
     }
 
-    /// Faults: a silent URL or another process keeps the call from the next URL, or a silent one delays a response.
+    /// Faults: silence or a response at one URL keeps the call from the next, or a silent URL delays a response.
     #[tokio::test]
     async fn all_urls_of_a_member_are_called_at_once() {
         let own = Profile::of_earlier_program("own", 1, Vec::new());
@@ -266,15 +273,18 @@ mod tests {
                 is_called: true,
                 has_moved: false,
             };
-            let network = Urls::default();
+            let (sender, arrived) = mpsc::unbounded_channel();
+            let network: Arc<dyn Network> = Arc::new(Urls(sender));
             let response = ask_urls(&network, &target, &own, POLL_TIMEOUT).now_or_never();
-            (response.flatten().map(|(url, _)| url), network.0.into_inner())
+            (response.flatten().map(|(url, _)| url), arrived)
         };
-        for urls in [["silent", "1/2"], ["7/2", "silent"], ["1/3", "silent"]] {
-            assert_eq!(ask(urls), (None, urls.map(str::to_owned).into()));
-        }
-        assert_eq!(ask(["1/2", "silent"]).0.unwrap(), "1/2");
-        assert_eq!(ask(["7/2", "1/2"]).0.unwrap(), "7/2");
+        assert_eq!(ask(["silent", "quick"]).1.recv().await.unwrap(), "quick");
+        assert_eq!(ask(["quick", "silent"]).0.unwrap(), "quick");
+
+        let (response, mut arrived) = ask(["quick", "slow"]);
+        assert_eq!(response.unwrap(), "quick");
+        assert_eq!(arrived.recv().await.unwrap(), "quick");
+        assert_eq!(arrived.recv().await.unwrap(), "slow");
     }
 
     /// Faults: a response shortly before a call doubles the gap between two calls, or an old request causes a busy loop.
