@@ -28,7 +28,18 @@ pub(super) async fn serving(site: &Site, machines: &[usize]) -> Vec<usize> {
         .await
         .into_iter()
         .flatten()
+        .filter(|machine| !is_displaced(site, *machine))
         .collect()
+}
+
+/// Returns whether an earlier process has the machine's address. That one responds, while this one is about to fail.
+fn is_displaced(site: &Site, machine: usize) -> bool {
+    let start = |machine| site.service(machine).map(|service| service.started_in_step);
+    site.switched_on().into_iter().any(|other| {
+        site.is_running(other)
+            && site.address(other) == site.address(machine)
+            && start(other) < start(machine)
+    })
 }
 
 /// Ends the applications, and fills in the outcome.
