@@ -208,10 +208,11 @@ impl Simulation {
             ..Default::default()
         });
         let propose = async |node: Handle| node.propose(delete, &node.root()).await;
+        let undoable_until = self.now + 600 * SECOND;
         self.receive("the deletion", self.send(host, propose)?, 4 * SECOND)?;
         let deletion = self.shared().checker.kv_model.revision;
         self.overwrite(host, FULL / 2)?;
-        self.run_for(595 * SECOND)?;
+        self.run_for(undoable_until - self.now)?;
         if self.shared().checker.kv_model.compacted >= deletion {
             return Err("the deletion can't be undone for ten minutes".to_owned());
         }
