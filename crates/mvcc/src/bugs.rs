@@ -81,6 +81,8 @@ support::seeded_bugs::declare! {
         SkippedRevisionWatched,
         /// A watch continues in the history of a restored snapshot, which may be that of another cluster.
         ForeignHistoryWatched,
+        /// A watch continues among the last writes of a forced member, although the others have committed different ones.
+        UnconfirmedWritesTrusted,
         /// A watcher gets the events of the key that marks the end of a gap.
         MarkerWatched,
         /// A store forgets its gaps on the way through etcd's format.

@@ -265,7 +265,10 @@ impl StateMachine {
         let past = if raise.has_unknown_past {
             Past::Unknown
         } else {
-            Past::Shared
+            // An entry makes at most one revision.
+            Past::SharedUntil(Revision(
+                self.writer.revision().0 - i64::from(raise.unconfirmed_entries),
+            ))
         };
         let revision = raise.applied_to(self.writer.revision());
         self.writer.skip_to(revision, past).map_err(Error::Keys)?;

@@ -24,8 +24,8 @@ pub(crate) fn marker(end: Revision) -> Vec<u8> {
 /// How the history before a recovery relates to the one that clients have seen.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Past {
-    /// It is the beginning of that history, so a watcher from within it can continue.
-    Shared,
+    /// Up to this revision, it is the beginning of that history, so a watcher that has seen no more can continue.
+    SharedUntil(Revision),
     /// It may come from another cluster, as a snapshot can. Every watcher must reload.
     Unknown,
 }
@@ -73,12 +73,13 @@ impl Gaps {
 
     /// Returns these gaps and the one between `last` and `end`, without those that end before `compacted`.
     #[seeded_bug(HistoryGapBug::ForeignHistoryWatched, Revision::EMPTY_STORE => last.next())]
+    #[seeded_bug(HistoryGapBug::UnconfirmedWritesTrusted, last.min(shared.next()) => last)]
     pub(crate) fn with(&self, (last, end): (Revision, Revision), past: Past, compacted: Revision) -> Gaps {
         let new = Gap {
             first: last.next(),
             end,
             first_unwatchable: match past {
-                Past::Shared => last.next(),
+                Past::SharedUntil(shared) => last.min(shared.next()).next(),
                 Past::Unknown => Revision::EMPTY_STORE,
             },
         };

@@ -240,15 +240,21 @@ impl World {
 
     /// Clients see writes that a recovery then loses, and whose revisions it skips.
     fn recover(&mut self) {
-        let (survivor, history, last) = (self.copy(), self.history.clone(), self.revision());
-        let keys = self.keys_at(last).unwrap();
+        let (survivor, history, shared) = (self.copy(), self.history.clone(), self.revision());
         for _ in 0..40 {
             self.write();
             self.add_client();
         }
-        let (lost, past) = (self.revision(), self.random.pick(&[Past::Shared, Past::Unknown]));
+        let lost = self.revision();
+        let past = self
+            .random
+            .pick(&[Past::SharedUntil(Revision(shared)), Past::Unknown]);
         let raised = self.clients.iter().map(|client| client.next).fold(lost, i64::max) + 1000;
         (self.fixture, self.history) = (survivor, history);
+        // The survivor's log can end with writes that the others never got.
+        (0..self.random.pick(&[0, 6])).for_each(|_| self.write());
+        let last = self.revision();
+        let keys = self.keys_at(last).unwrap();
         self.fixture.writer.skip_to(Revision(raised), past).unwrap();
         self.fixture.writer.commit().unwrap();
         if self.random.one_in(2) {
@@ -260,10 +266,14 @@ impl World {
             assert_eq!(view.recovery_after(Revision(revision)), Some(Revision(raised)));
             assert_eq!(self.keys_at(revision), None, "revision {revision} is readable");
         }
-        assert_eq!(
-            view.recovery_after(Revision(last)).is_some(),
-            past == Past::Unknown
-        );
+        for seen in shared - 1..last {
+            let must_reload = view.recovery_after(Revision(seen + 1)).is_some();
+            assert_eq!(
+                must_reload,
+                past == Past::Unknown || seen > shared,
+                "after {seen}"
+            );
+        }
         assert_eq!(view.recovery_after(Revision(raised)), None);
         assert_eq!(
             [last, raised].map(|at| self.keys_at(at)),

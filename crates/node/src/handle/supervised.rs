@@ -127,7 +127,7 @@ impl Node for WeakHandle {
             if support == Support::Lacking {
                 return report_lack_of_support();
             }
-            if let Some(record) = support.record(&handle.node, true)
+            if let Some(record) = support.record(&handle.node)
                 && handle
                     .members()
                     .propose_change(|id| ConfChange { id, ..record })

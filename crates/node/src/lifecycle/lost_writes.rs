@@ -91,6 +91,7 @@ pub(super) fn raise_now(environment: &dyn Environment) -> Raise {
         )),
         has_unknown_past: false,
         has_unknown_member: false,
+        unconfirmed_entries: 0,
     }
 }
 
@@ -193,9 +194,10 @@ impl Support {
     }
 
     /// Returns the entry that records a loss, if the members can apply one.
-    pub(crate) fn record(self, node: &NodeInner, has_unknown_past: bool) -> Option<ConfChange> {
+    pub(crate) fn record(self, node: &NodeInner) -> Option<ConfChange> {
         let raise = Raise {
-            has_unknown_past,
+            // Also after the loss of synced entries: the next leader's log may end with ones that those had replaced.
+            has_unknown_past: true,
             has_unknown_member: self != Support::All,
             ..raise_now(&*node.resources.environment)
         };
@@ -233,7 +235,7 @@ async fn give_up(node: &NodeInner, loss: Loss) {
         // A member that starts a moment later would need a snapshot of the whole store.
         let is_early =
             support == Support::Quorum && node.clock.now() < since + 2 * node.options.election_timeout;
-        let record = support.record(node, loss == Loss::Restore).filter(|_| !is_early);
+        let record = support.record(node).filter(|_| !is_early);
         node.engine.give_up_lost_entries(record);
         tokio::time::sleep(node.options.heartbeat).await;
     }
@@ -277,6 +279,7 @@ mod tests {
             lowest: Revision(next_revision::lowest_at(next_revision::PLAUSIBLE_MS.end - 1)),
             has_unknown_past: false,
             has_unknown_member: false,
+            unconfirmed_entries: 0,
         };
         // The type, the member and the length of the context.
         const OTHER_FIELDS: usize = 2 + 11 + 2;

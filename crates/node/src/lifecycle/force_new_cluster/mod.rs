@@ -82,10 +82,17 @@ pub(crate) fn force_single_voter(
         .collect();
     let mut changes = promotions(own, cluster);
     changes.extend(promotion.into_iter().flat_map(|it| site_changes(own, it)));
-    changes.extend(raise.map(|raise| ConfChange {
-        kind: UPDATE,
-        member: own.0,
-        context: raise.encode(),
+    let unconfirmed_entries = u32::try_from(index - committed).unwrap_or(u32::MAX);
+    changes.extend(raise.map(|raise| {
+        ConfChange {
+            kind: UPDATE,
+            member: own.0,
+            context: Raise {
+                unconfirmed_entries,
+                ..raise
+            }
+            .encode(),
+        }
     }));
     changes.extend(others.iter().map(|id| ConfChange {
         kind: REMOVE,

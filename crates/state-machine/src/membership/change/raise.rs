@@ -20,6 +20,8 @@ pub struct Raise {
     pub has_unknown_past: bool,
     /// Whether a member has not confirmed that it knows this entry. It must then get a snapshot in its place.
     pub has_unknown_member: bool,
+    /// Number of entries before this one that a forced member has committed by itself. Clients may have seen others in their place.
+    pub unconfirmed_entries: u32,
 }
 
 impl Raise {
@@ -28,11 +30,15 @@ impl Raise {
 
     /// Encodes the context of the configuration change.
     pub fn encode(self) -> Bytes {
-        format!(
+        let context = format!(
             "{PREFIX}{}:{}:{}",
             self.lowest.0, self.has_unknown_past, self.has_unknown_member
-        )
-        .into()
+        );
+        // Any other raise must fit into a vote.
+        match self.unconfirmed_entries {
+            0 => context.into(),
+            count => format!("{context}:{count}").into(),
+        }
     }
 
     /// Decodes the context of a configuration change. Returns `None` for any other one.
@@ -42,6 +48,7 @@ impl Raise {
             lowest: Revision(fields.next()?.parse().ok()?),
             has_unknown_past: fields.next()?.parse().ok()?,
             has_unknown_member: fields.next()?.parse().ok()?,
+            unconfirmed_entries: fields.next().map_or(Ok(0), str::parse).ok()?,
         };
         // A revision close to the maximum would leave none for further writes.
         (raise.lowest.0 < i64::MAX / 2 && fields.next().is_none()).then_some(raise)
@@ -66,7 +73,13 @@ mod tests {
             lowest: Revision(1 << 44),
             has_unknown_past: true,
             has_unknown_member: false,
+            unconfirmed_entries: 0,
         };
+        let forced = Raise {
+            unconfirmed_entries: 3,
+            ..raise
+        };
+        assert_eq!(Raise::decode(&forced.encode()), Some(forced));
         let context = raise.encode();
         assert_eq!(context, "quorate:recover:17592186044416:true:false");
         assert_eq!(Raise::decode(&context), Some(raise));

@@ -79,8 +79,16 @@ full_tests! {
 #[cfg(feature = "bugs")]
 #[test]
 fn watchers_that_miss_a_recovery_are_detected() {
-    use mvcc::HistoryGapBug::{ForkIgnored, ReusedRevisionsTrusted, SkippedRevisionWatched};
-    let bugs = [ForkIgnored, ReusedRevisionsTrusted, SkippedRevisionWatched].map(|bug| bug.path());
+    use mvcc::HistoryGapBug::{
+        ForkIgnored, ReusedRevisionsTrusted, SkippedRevisionWatched, UnconfirmedWritesTrusted,
+    };
+    let bugs = [
+        ForkIgnored,
+        ReusedRevisionsTrusted,
+        SkippedRevisionWatched,
+        UnconfirmedWritesTrusted,
+    ]
+    .map(|bug| bug.path());
     let missed = support::seeded_bugs::local::undetected(bugs.into_iter(), || lose_watched_writes().is_err());
     assert!(missed.is_empty(), "seeded bugs were not detected: {missed:?}");
 }
