@@ -218,6 +218,10 @@ impl Volume {
         self.change_log(|disk| flip.apply(&disk.files()))
     }
 
+    pub(crate) fn forget_released_flip(&mut self) {
+        self.flipped.take_if(|flip| self.disk.open(&flip.name).is_err());
+    }
+
     pub(crate) fn is_damaged(&self) -> bool {
         let repair = startup::repair::Record::load(&self.dir).ok().flatten();
         self.store_dir().join(bit_rot::ROTTEN).exists()

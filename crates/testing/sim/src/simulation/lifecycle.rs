@@ -201,8 +201,15 @@ impl Simulation {
             Error::Restart => self.start_in(number, 0),
             _ => self.start_in(number, SECOND),
         }
-        let host = &self.hosts[number];
+        let host = &mut self.hosts[number];
         host.crashes.settle();
+        // A member that has met the damage still repairs its log after the segment is gone.
+        if damage
+            .as_ref()
+            .is_some_and(|it| it.part != startup::repair::Part::Log)
+        {
+            host.volume.forget_released_flip();
+        }
         let settings = host.settings(&self.config);
         let failure = (damage, error.fault_cause());
         if startup::begin_repair(&settings, &host.volume.opener(), failure, 0).map_err(text)? {

@@ -180,16 +180,9 @@ impl Run<'_> {
             offset: self.sim.rng.index(40),
             bit: 2,
         };
-        let known_damage = self.sim.hosts[host]
-            .node()
-            .and_then(|node| node.maintenance().damage());
         let volume = &mut self.sim.hosts[host].volume;
         if rot == Rot::Log {
             return volume.flip(flip);
-        }
-        // A member that has postponed the repair of its log still makes it after the damaged segment is gone.
-        if known_damage.is_none() {
-            volume.flipped = None;
         }
         if rot == Rot::FailingStore && self.held.is_none() {
             fs::write(volume.store_dir().join(MET), "").map_err(text)?;
